@@ -1,7 +1,7 @@
 //! The command line of `redlatch brain`. It turns the arguments into a request, gets the answer, and prints it.
 //!
-//! An answer comes from one of two places. The *clone* is the user's git repository, which this process reads itself.
-//! The *service* is the organism's shared brain, which knows only landed commits. `ask` chooses between them.
+//! `ask` chooses who answers: this process, from the user's clone, or the organism's service, which knows only landed
+//! commits.
 
 mod analysis;
 mod caller;
@@ -16,8 +16,8 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use redlatch_base::exit::ExitCode::{Error, Usage};
 use redlatch_base::{config, exit, text, version, world};
-use redlatch_brain_graph::{Folder, IndexedRepository, WORK_TREE, commits_of};
-use redlatch_brain_memory::Organism;
+use redlatch_brain_graph::{CallerFolder, IndexedRepository, WORK_TREE, commits_of};
+use redlatch_brain_memory::OrganismFacts;
 use redlatch_brain_model::garden::Survey;
 use redlatch_brain_model::job::Jobs;
 use redlatch_brain_model::{BrainAnswer, Context, Impact, Limit, LimitKind, North, Request, Seek};
@@ -25,7 +25,7 @@ use redlatch_client::{Client, Failure, environment, escape};
 use redlatch_terminal::{Common, Done, output};
 use serde::Serialize;
 
-use crate::local::{self, Checkout};
+use crate::local::{self, CloneWithCache};
 use crate::{organism, parsers, service, show};
 
 /// The most bytes of a request on standard input.
@@ -45,18 +45,18 @@ const EXAMPLES: &str = "Examples, in any clone:
 #[derive(Parser)]
 #[command(name = "redlatch-brain", bin_name = "redlatch brain", version = version::text(), after_help = EXAMPLES)]
 #[command(mut_arg("dir", |it| it.help(DIR_HELP).long_help(None)))]
-struct Arguments {
+struct BrainCommandLine {
     #[command(flatten)]
-    source: Source,
+    source: RepositoryOptions,
     #[command(flatten)]
     common: Common,
     #[command(subcommand)]
-    command: Command,
+    command: BrainCommand,
 }
 
 /// Which repository answers.
 #[derive(Args)]
-struct Source {
+struct RepositoryOptions {
     /// The clone. It may be bare.
     #[arg(long, global = true, help_heading = HEADING, value_name = "DIR", default_value = ".")]
     repo: PathBuf,
@@ -78,7 +78,7 @@ struct Source {
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum BrainCommand {
     /// Say where to start a task.
     North {
         /// The task, in a sentence or a few.
@@ -122,19 +122,19 @@ enum Command {
         all: bool,
     },
     #[command(flatten)]
-    Records(records::Records),
+    Records(records::RecordCommand),
     #[command(flatten)]
-    Backups(records::Backups),
+    Backups(records::BackupCommand),
     /// Check the paths, symbols and links that documents cite.
-    Documents(analysis::Documents),
+    Documents(analysis::DocumentsOptions),
     /// Suggest blocks, and show the drift of ratified blocks.
-    Blocks(analysis::Blocks),
+    Blocks(analysis::BlocksOptions),
     /// Count stale notes, broken citations and the drift of blocks.
     Garden,
     /// List the service's jobs, or show, start or cancel one.
-    Jobs(jobs::Jobs),
+    Jobs(jobs::JobsOptions),
     /// Measure the answers against the history of a clone.
-    Bench(analysis::Bench),
+    Bench(analysis::BenchOptions),
     /// Read one request as JSON from standard input.
     Ask,
     /// Serve the repositories of an organism. `serve --help` lists its options.
@@ -143,9 +143,9 @@ enum Command {
 
 /// Wraps any serializable value, so that `Common::print` accepts it.
 #[derive(Serialize)]
-struct Printed<T>(T);
+struct AsJson<T>(T);
 
-impl<T: Serialize> redlatch_client::answer::JsonAnswer for Printed<T> {}
+impl<T: Serialize> redlatch_client::answer::JsonAnswer for AsJson<T> {}
 
 /// Runs the program.
 pub fn main() -> ExitCode {
@@ -161,44 +161,45 @@ pub fn main() -> ExitCode {
         Some(first) if first == "serve" => return service::main(words),
         _ => {}
     }
-    let Arguments { source, common, command } = Arguments::try_parse().unwrap_or_else(|error| output::refuse(&error));
+    let BrainCommandLine { source, common, command } =
+        BrainCommandLine::try_parse().unwrap_or_else(|error| output::refuse(&error));
     run(&source, &common, command).map_or_else(|failure| common.report(&failure), ExitCode::from)
 }
 
-fn run(source: &Source, common: &Common, command: Command) -> Done {
-    let open = || Checkout::open(&source.repo, source.cache.as_deref());
+fn run(source: &RepositoryOptions, common: &Common, command: BrainCommand) -> Done {
+    let open = || CloneWithCache::open(&source.repo, source.cache.as_deref());
     // `ask` is the command for other programs, which send their request as JSON.
-    let is_caller_a_program = matches!(command, Command::Ask);
+    let is_caller_a_program = matches!(command, BrainCommand::Ask);
     let request = match command {
-        Command::North { task } => Request::North(North { task: task.join(" ") }),
-        Command::Seek { words, limit } => Request::Seek(Seek { words: words.join(" "), limit }),
-        Command::Impact { worktree: true, limit, .. } => {
+        BrainCommand::North { task } => Request::North(North { task: task.join(" ") }),
+        BrainCommand::Seek { words, limit } => Request::Seek(Seek { words: words.join(" "), limit }),
+        BrainCommand::Impact { worktree: true, limit, .. } => {
             Request::Impact(Impact { target: format!("HEAD..{WORK_TREE}"), limit })
         }
-        Command::Impact { target, limit, .. } => Request::Impact(Impact { target, limit }),
-        Command::Context { anchors, budget } => Request::Context(Context { anchors, budget }),
-        Command::Records(records) => records.request()?,
-        Command::Documents(documents) => documents.request(),
-        Command::Blocks(blocks) => blocks.request(),
-        Command::Garden => Request::Garden(Survey {}),
-        Command::Jobs(options) => {
-            return common.print(&Printed(ask(source, common, options.request())?), |it| jobs::text(&it.0));
+        BrainCommand::Impact { target, limit, .. } => Request::Impact(Impact { target, limit }),
+        BrainCommand::Context { anchors, budget } => Request::Context(Context { anchors, budget }),
+        BrainCommand::Records(records) => records.request()?,
+        BrainCommand::Documents(documents) => documents.request(),
+        BrainCommand::Blocks(blocks) => blocks.request(),
+        BrainCommand::Garden => Request::Garden(Survey {}),
+        BrainCommand::Jobs(options) => {
+            return common.print(&AsJson(ask(source, common, options.request())?), |it| jobs::text(&it.0));
         }
-        Command::Ask => read_request()?,
-        Command::Ingest { all } => {
+        BrainCommand::Ask => read_request()?,
+        BrainCommand::Ingest { all } => {
             let parsers = parsers();
             let files = open()?.files(source.at.as_deref(), &parsers)?;
             for protection in parsers.missing_protections().unwrap_or_default() {
                 output::note(&format!("warning: the parsers' sandbox lacks a protection: {protection}"));
             }
-            return common.print(&Printed(files), |it| show::files(&it.0, all));
+            return common.print(&AsJson(files), |it| show::files(&it.0, all));
         }
-        Command::Backups(backups) => {
-            let (text, value) = backups.run(open()?.folder())?;
-            return common.print(&Printed(value), |_| text);
+        BrainCommand::Backups(backups) => {
+            let records::BackupOutput { text, json } = backups.run(open()?.folder())?;
+            return common.print(&AsJson(json), |_| text);
         }
-        Command::Bench(bench) => return bench.run(source, common),
-        Command::Serve => {
+        BrainCommand::Bench(bench) => return bench.run(source, common),
+        BrainCommand::Serve => {
             return Err(
                 Failure::new(Usage, "`serve` must be the first word").hint("run: redlatch brain serve --config FILE")
             );
@@ -209,20 +210,20 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
     if is_caller_a_program && source.local && source.at.is_some() && source.cache.is_some() {
         caller::for_verifier(&mut answer);
     }
-    common.print(&Printed(&answer), |_| {
+    common.print(&AsJson(&answer), |_| {
         [show::hits(&answer), records::show(&answer), analysis::text(&answer), show::verdict(&answer)].concat()
     })?;
     // Suggest the next command: landing the commit that `apply` has created, or else the answer's follow-up query.
     let candidate = answer.candidate.as_ref().and_then(|it| it.commit.as_deref());
-    let landing = candidate.map(|it| format!("redlatch land --commit {}", escape::value(it)));
-    let query = answer.next.as_ref().map(|it| show::command(it, &source.options()));
+    let landing = candidate.map(|commit| format!("redlatch land --commit {}", escape::value(commit)));
+    let query = answer.next.as_ref().map(|request| show::command(request, &source.options()));
     if let (Some(next), output::Format::Table) = (landing.or(query), common.output) {
         output::note(&common.repeat_dir_in(&format!("next: {next}"), &["brain", "land"]));
     }
     Ok(0)
 }
 
-impl Source {
+impl RepositoryOptions {
     /// The options that the next command needs to ask the same repository.
     fn options(&self) -> Vec<String> {
         let named = [
@@ -252,7 +253,7 @@ fn read_request() -> Result<Request, Failure> {
 /// Like `ask`, but for a caller in any folder of a clone. Makes the request's paths relative to the top of the clone.
 /// For a human, it converts the paths in the suggested next query back, so that they work in that folder.
 fn ask_from_folder(
-    source: &Source,
+    source: &RepositoryOptions,
     common: &Common,
     mut request: Request,
     is_caller_a_program: bool,
@@ -260,28 +261,31 @@ fn ask_from_folder(
     let Ok(clone) = IndexedRepository::open(&source.repo) else {
         return ask(source, common, request);
     };
-    let folder = Folder::new(&clone, &source.repo);
+    let folder = CallerFolder::new(&clone, &source.repo);
     folder.resolve(&mut request, is_caller_a_program);
     let mut answer = caller::with_revisions(&folder, request, |it| ask(source, common, it))?;
     if !is_caller_a_program && let Some(Request::Context(next)) = &mut answer.next {
-        next.anchors = next.anchors.iter().map(|it| folder.typed(it)).collect();
+        next.anchors = next.anchors.iter().map(|it| folder.anchor_from_here(it)).collect();
     }
     Ok(answer)
 }
 
 /// Gets the answer from the service if the configuration has one, and otherwise from the clone. The clone also answers
 /// with `--local` or `--at`, and for the impact of a range of commits.
-fn ask(source: &Source, common: &Common, request: Request) -> Result<BrainAnswer, Failure> {
-    let ask_clone = |request: &Request, subject: Option<&str>, organism: Organism| {
+fn ask(source: &RepositoryOptions, common: &Common, request: Request) -> Result<BrainAnswer, Failure> {
+    let ask_clone = |request: &Request, subject: Option<&str>, organism: OrganismFacts| {
         if matches!(request, Request::Jobs(_)) {
             let hint = "name your organism with --dir or --config, and leave out --local and --at";
             return Err(Failure::new(Usage, Jobs::NEEDS_SERVICE).hint(hint));
         }
-        let clone = Checkout::open(&source.repo, source.cache.as_deref())?;
-        clone.answer(request, &local::Asking { at: source.at.as_deref(), subject, organism, extractor: &parsers() })
+        let clone = CloneWithCache::open(&source.repo, source.cache.as_deref())?;
+        clone.answer(
+            request,
+            &local::AnswerOptions { at: source.at.as_deref(), subject, organism, extractor: &parsers() },
+        )
     };
     if common.config.is_none() && common.dir.is_none() && environment::variable(config::ENV_FILE).is_none() {
-        return ask_clone(&request, common.subject.as_deref(), Organism::default());
+        return ask_clone(&request, common.subject.as_deref(), OrganismFacts::default());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Error, format!("cannot start the runtime: {error}")))?;
@@ -289,7 +293,7 @@ fn ask(source: &Source, common: &Common, request: Request) -> Result<BrainAnswer
     let subject = client.credentials().identity().name.clone();
     let ask_with_facts = |request: &Request| match runtime.block_on(facts(&client, source.repository.as_deref())) {
         Ok(organism) => ask_clone(request, Some(&subject), organism),
-        Err(why) => ask_clone(request, Some(&subject), Organism::default()).map(|mut answer| {
+        Err(why) => ask_clone(request, Some(&subject), OrganismFacts::default()).map(|mut answer| {
             let text = format!("this answer knows no blocks and missions: {why}");
             answer.limits.push(Limit { kind: LimitKind::Lag, text });
             answer
@@ -305,18 +309,18 @@ fn ask(source: &Source, common: &Common, request: Request) -> Result<BrainAnswer
         answer.limits.push(Limit { kind: LimitKind::Lag, text });
         return Ok(answer);
     }
-    let clone = Checkout::open(&source.repo, source.cache.as_deref()).ok();
+    let clone = CloneWithCache::open(&source.repo, source.cache.as_deref()).ok();
     let name = source.repository.as_deref();
-    let repository = clone.as_ref().map(Checkout::repository);
-    let served = runtime.block_on(service::remote::ask(&client, name, &request, source.min_revision, repository));
+    let repository = clone.as_ref().map(CloneWithCache::repository);
+    let from_service = runtime.block_on(service::remote::ask(&client, name, &request, source.min_revision, repository));
     match &clone {
-        Some(clone) => caller::with_own_files(clone, &request, served, ask_with_facts),
-        None => served,
+        Some(clone) => caller::with_own_files(clone, &request, from_service, ask_with_facts),
+        None => from_service,
     }
 }
 
 /// Reads the organism's blocks and missions from the nodes, for an answer by the clone. The error says why that failed.
-async fn facts(client: &Client, repository: Option<&str>) -> Result<Organism, String> {
+async fn facts(client: &Client, repository: Option<&str>) -> Result<OrganismFacts, String> {
     match world::timeout(FACTS_TIMEOUT, organism::for_clone(client, repository)).await {
         Ok(facts) => facts.map_err(|it| it.text),
         Err(_) => Err("the nodes do not answer".to_owned()),

@@ -1,5 +1,5 @@
 //! Answers the command line's questions from the user's clone, without the service. The first question about a
-//! commit *ingests* it: the brain reads its files into an index, the *snapshot*, and caches that.
+//! commit builds its snapshot, and caches it.
 //!
 //! A question is about the work tree, unless it names a commit. Patches, their proof marks and perspectives (saved
 //! queries) are the exception: by default they refer to `HEAD`.
@@ -11,11 +11,14 @@ use std::time::{Duration, Instant};
 
 use redlatch_base::world;
 use redlatch_brain_graph::{
-    self as graph, SnapshotCache, CachedSnapshot, Folder, ObjectId, PermittedPaths, IngestPlan, IngestProgress, IndexedRepository, View, WORK_TREE, WorkTree,
+    self as graph, CachedSnapshot, CallerFolder, IndexedRepository, IngestPlan, IngestProgress, ObjectId,
+    PermittedPaths, SnapshotCache, View, WORK_TREE, WorkTree,
 };
-use redlatch_brain_memory::{Error, Local, Organism};
+use redlatch_brain_memory::{Error, LocalBrain, OrganismFacts};
 use redlatch_brain_model::record::RecordKind;
-use redlatch_brain_model::{BrainAnswer, Extractor, HitKind, Impact, Limit, LimitKind, ExtractionOutcome, Request, Confidence};
+use redlatch_brain_model::{
+    BrainAnswer, Confidence, ExtractionOutcome, Extractor, HitKind, Impact, Limit, LimitKind, Request,
+};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output;
 use serde::Serialize;
@@ -23,23 +26,23 @@ use serde::Serialize;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A clone with the brain's folder.
-pub(crate) struct Checkout {
+pub(crate) struct CloneWithCache {
     repository: IndexedRepository,
     folder: PathBuf,
 }
 
 /// What an answer depends on, besides the request.
-pub(crate) struct Asking<'a> {
+pub(crate) struct AnswerOptions<'a> {
     /// The commit that the user has chosen with `--at`.
     pub(crate) at: Option<&'a str>,
     pub(crate) subject: Option<&'a str>,
-    pub(crate) organism: Organism,
+    pub(crate) organism: OrganismFacts,
     pub(crate) extractor: &'a dyn Extractor,
 }
 
 /// The result of an ingest, with the outcome for each file.
 #[derive(Serialize)]
-pub(crate) struct Files {
+pub(crate) struct IngestReport {
     pub(crate) commit: String,
     pub(crate) snapshot: String,
     pub(crate) generation: u64,
@@ -62,7 +65,7 @@ pub(crate) fn widen_proof(
 ) -> Result<BrainAnswer, Failure> {
     let path = proof.mark.as_ref().map(|it| it.path.clone()).unwrap_or_default();
     let in_work_tree = ask_clone(&Request::Impact(Impact { target: path.clone(), limit: None }))?;
-    if !in_work_tree.hits.iter().any(|it| it.kind == HitKind::Target && it.anchor.path == path) {
+    if !in_work_tree.hits.iter().any(|hit| hit.kind == HitKind::Target && hit.anchor.path == path) {
         let text = format!("the work tree lacks {path}, so your own files were not searched for its users");
         proof.limits.push(Limit { kind: LimitKind::Lag, text });
         return Ok(proof);
@@ -76,18 +79,18 @@ pub(crate) fn widen_proof(
     }
     let mut hits = in_work_tree.hits;
     let mut limits = in_work_tree.limits;
-    hits.retain(|hit| proof.hits.iter().all(|it| it.anchor.path != hit.anchor.path || it.kind != hit.kind));
+    hits.retain(|hit| proof.hits.iter().all(|known| known.anchor.path != hit.anchor.path || known.kind != hit.kind));
     limits.retain(|it| !proof.limits.contains(it));
     proof.hits.append(&mut hits);
     proof.limits.append(&mut limits);
     Ok(BrainAnswer { uncommitted: in_work_tree.uncommitted, ..proof })
 }
 
-impl Checkout {
-    pub(crate) fn open(path: &Path, folder: Option<&Path>) -> Result<Checkout, Failure> {
+impl CloneWithCache {
+    pub(crate) fn open(path: &Path, folder: Option<&Path>) -> Result<CloneWithCache, Failure> {
         let repository = IndexedRepository::open(path).map_err(Error::from)?;
         let folder = folder.map_or_else(|| repository.common_dir().join("redlatch/brain"), Path::to_owned);
-        Ok(Checkout { repository, folder })
+        Ok(CloneWithCache { repository, folder })
     }
 
     pub(crate) fn folder(&self) -> &Path {
@@ -103,21 +106,21 @@ impl Checkout {
     }
 
     /// Chooses whether the request is about a commit or about the work tree, and answers it there.
-    pub(crate) fn answer(&self, request: &Request, asking: &Asking<'_>) -> Result<BrainAnswer, Failure> {
+    pub(crate) fn answer(&self, request: &Request, options: &AnswerOptions<'_>) -> Result<BrainAnswer, Failure> {
         let at_commit = |at: &str| {
             let commit = self.repository.resolve(at).map_err(Error::from)?;
-            self.answer_at(&self.repository, commit, request, asking)
+            self.answer_at(&self.repository, commit, request, options)
         };
         // The `NEW` in `impact OLD..NEW`.
         let range_end = match request {
-            Request::Impact(it) => Folder::last_commit(&self.repository, &it.target),
+            Request::Impact(it) => CallerFolder::last_commit(&self.repository, &it.target),
             _ => None,
         };
-        match (request, asking.at, range_end) {
-            (Request::Impact(it), None, Some(WORK_TREE)) if self.repository.work_tree().is_some() => {
+        match (request, options.at, range_end) {
+            (Request::Impact(impact), None, Some(WORK_TREE)) if self.repository.work_tree().is_some() => {
                 let tree = self.work_tree();
-                let change = Impact { target: tree.change(&it.target), limit: it.limit };
-                self.answer_in(&tree, &Request::Impact(change), asking)
+                let change = Impact { target: tree.change(&impact.target), limit: impact.limit };
+                self.answer_in(&tree, &Request::Impact(change), options)
             }
             (_, _, Some(WORK_TREE)) => Err(Failure::new(ExitCode::Usage, "this question has no work tree")
                 .hint("ask without --at, in a clone that is not bare")),
@@ -135,16 +138,21 @@ impl Checkout {
             (Request::Prove(_), ..) => {
                 let proof = at_commit("HEAD")?;
                 let tree = self.work_tree();
-                if tree.is_dirty() { widen_proof(proof, |it| self.answer_in(&tree, it, asking)) } else { Ok(proof) }
+                if tree.is_dirty() { widen_proof(proof, |it| self.answer_in(&tree, it, options)) } else { Ok(proof) }
             }
-            _ => self.answer_in(&self.work_tree(), request, asking),
+            _ => self.answer_in(&self.work_tree(), request, options),
         }
     }
 
     /// Answers about the work tree, and adds remarks on what the answer could not see there.
-    fn answer_in(&self, tree: &WorkTree, request: &Request, asking: &Asking<'_>) -> Result<BrainAnswer, Failure> {
-        let mut answer = self.answer_at(tree.repository(), tree.commit().map_err(Error::from)?, request, asking)?;
-        tree.qualify(request, &mut answer);
+    fn answer_in(
+        &self,
+        tree: &WorkTree,
+        request: &Request,
+        options: &AnswerOptions<'_>,
+    ) -> Result<BrainAnswer, Failure> {
+        let mut answer = self.answer_at(tree.repository(), tree.commit().map_err(Error::from)?, request, options)?;
+        tree.add_warnings(request, &mut answer);
         Ok(answer)
     }
 
@@ -153,17 +161,17 @@ impl Checkout {
         repository: &IndexedRepository,
         commit: ObjectId,
         request: &Request,
-        asking: &Asking<'_>,
+        options: &AnswerOptions<'_>,
     ) -> Result<BrainAnswer, Failure> {
-        let brain = Local::new(&self.folder).with_organism(asking.organism.clone());
-        self.with_snapshot(repository, commit, asking.extractor, |cached| {
+        let brain = LocalBrain::new(&self.folder).with_organism(options.organism.clone());
+        self.with_snapshot(repository, commit, options.extractor, |cached| {
             let view = View {
                 repository,
                 snapshot: &cached.snapshot,
                 generation: cached.generation,
-                extractor: asking.extractor,
+                extractor: options.extractor,
             };
-            let mut answer = brain.answer(view, asking.subject, request, world::now_unix_ms())?;
+            let mut answer = brain.answer(view, options.subject, request, world::now_unix_ms())?;
             if let Some(error) = &cached.save_error {
                 let text = format!(
                     "cannot store the brain's snapshot in {}, so the next question is slow too: {error}",
@@ -176,7 +184,7 @@ impl Checkout {
     }
 
     /// Ingests the commit `at`, or else the work tree, and lists the outcome for each file.
-    pub(crate) fn files(&self, at: Option<&str>, extractor: &dyn Extractor) -> Result<Files, Failure> {
+    pub(crate) fn files(&self, at: Option<&str>, extractor: &dyn Extractor) -> Result<IngestReport, Failure> {
         let tree = at.is_none().then(|| self.work_tree());
         let (repository, commit) = match &tree {
             Some(tree) => (tree.repository(), tree.commit()),
@@ -186,11 +194,11 @@ impl Checkout {
         self.with_snapshot(repository, commit, extractor, |CachedSnapshot { snapshot, generation, .. }| {
             let mut files = Vec::new();
             for (id, file) in snapshot.files().iter().enumerate() {
-                let provider = snapshot.provider(id)?;
+                let provider = snapshot.parser(id)?;
                 let reason = snapshot.extraction(id)?.reason;
                 files.push(FileOutcome { path: file.path.clone(), provider, outcome: file.outcome, reason });
             }
-            Ok(Files {
+            Ok(IngestReport {
                 commit: repository.shown_commit(snapshot.commit()).to_string(),
                 snapshot: snapshot.digest(),
                 generation: *generation,

@@ -1,14 +1,13 @@
 //! Reads from the nodes what the brain needs to know about its organism. The service does so before each answer, and
-//! the command line does so for an answer from a clone. The sources of these `Facts` are:
+//! the command line does so for an answer from a clone. The sources of these `JournalFacts` are:
 //!
 //! ```text
 //!   a majority of the nodes ─▶ served paths, blocks, subjects ─┐
-//!   receipts ─▶ ended missions with their carry-forward ───────┼▶ Facts
+//!   receipts ─▶ ended missions with the notes they left ───────┼▶ JournalFacts
 //!   one node ─▶ live missions, the journal's position ─────────┘
 //! ```
 //!
-//! So no single node can make the service show more files, or show them to more callers. A mission's *carry-forward* is
-//! the approved notes that it leaves for later missions.
+//! So no single node can make the service show more files, or show them to more callers.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +15,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_base::{PeerIdentity, Role};
 use redlatch_brain_graph::PermittedPaths;
-use redlatch_brain_memory::{Mission, Organism};
+use redlatch_brain_memory::{BrainMission, OrganismFacts};
 use redlatch_brain_model::Block;
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::outline::{LiveOutlines, MissionOutline};
@@ -31,11 +30,11 @@ const ENDED_PER_READ_MAX: usize = 4;
 
 /// The organism at one moment. The default permits nothing.
 #[derive(Clone, Default)]
-pub struct Facts {
+pub struct JournalFacts {
     /// Number of leaves in the journal.
     pub position: u64,
     /// The repositories in the brain's scope that have served paths, by name.
-    pub repositories: BTreeMap<String, Served>,
+    pub repositories: BTreeMap<String, ServedRepository>,
     /// All subjects, also revoked ones.
     pub subjects: Vec<ClientIdentity>,
     missions: Vec<MissionOutline>,
@@ -43,7 +42,7 @@ pub struct Facts {
 
 /// A repository that the service serves.
 #[derive(Clone)]
-pub struct Served {
+pub struct ServedRepository {
     /// The served paths.
     pub paths: PermittedPaths,
     /// Its path or URL: from the configuration, or else from the journal.
@@ -52,25 +51,25 @@ pub struct Served {
     pub blocks: Vec<Block>,
 }
 
-impl Facts {
+impl JournalFacts {
     /// The facts that come from the rules: all subjects, and the repositories that the brain `brain_name` may serve.
-    fn of_rules(rules: InForce, brain_name: &str, config: &ClientConfig) -> Facts {
+    fn of_rules(rules: InForce, brain_name: &str, config: &ClientConfig) -> JournalFacts {
         let brain = enrolled(&rules.subjects, Role::Brain, brain_name);
-        let in_scope = |it: &&ServedFiles| brain.is_some_and(|brain| brain.scopes.contains(&it.repository));
+        let in_scope = |served: &&ServedFiles| brain.is_some_and(|brain| brain.scopes.contains(&served.repository));
         let served = rules.constitution.served_paths.iter().filter(in_scope);
         let repositories = served.map(|served| {
             let name = served.repository.as_str();
             let mut added = rules.repositories.iter();
             let added = added.find(|it| it.name == served.repository);
             let url = config.address_of(name).or(added.map(|it| it.url.as_str()));
-            let served = Served {
+            let served = ServedRepository {
                 paths: PermittedPaths::new(texts(&served.paths), served.matcher()),
                 url: url.map(str::to_owned),
                 blocks: blocks(&rules.constitution, name),
             };
             (name.to_owned(), served)
         });
-        Facts { repositories: repositories.collect(), subjects: rules.subjects, ..Facts::default() }
+        JournalFacts { repositories: repositories.collect(), subjects: rules.subjects, ..JournalFacts::default() }
     }
 
     /// Whether the repository is served, and the caller is an enrolled subject that has it in its scope.
@@ -81,29 +80,29 @@ impl Facts {
     }
 
     /// The facts for the brain of one repository. Maintainers are the enrolled persons.
-    pub fn for_brain(&self, repository: &str) -> Organism {
+    pub fn for_brain(&self, repository: &str) -> OrganismFacts {
         let active = self.subjects.iter().filter(|it| it.revoked_at.is_none());
         let persons = active.clone().filter(|it| it.actor_kind == ActorKind::Human);
         let is_this_repository = |place: &Name| place.as_str() == repository;
-        let missions = self.missions.iter().filter(|it| it.places.iter().any(is_this_repository));
-        let missions = missions.map(|it| {
-            let carried = it.carry_forward.iter().filter(|notes| is_this_repository(&notes.place));
-            Mission {
-                id: it.number.id().to_string(),
-                agents: texts(&it.agents),
-                position: it.position.clone(),
-                ended_at: it.ended_at,
-                carry_forward: carried.map(|notes| notes.text.clone()).collect(),
+        let missions = self.missions.iter().filter(|mission| mission.places.iter().any(is_this_repository));
+        let missions = missions.map(|mission| {
+            let notes_left = mission.carry_forward.iter().filter(|notes| is_this_repository(&notes.place));
+            BrainMission {
+                id: mission.number.id().to_string(),
+                agents: texts(&mission.agents),
+                position: mission.position.clone(),
+                ended_at: mission.ended_at,
+                carry_forward: notes_left.map(|notes| notes.text.clone()).collect(),
             }
         });
         let this_repository = self.repositories.get(repository);
         let served = self.repositories.iter();
-        Organism {
+        OrganismFacts {
             is_founded: true,
             blocks: this_repository.map(|it| it.blocks.clone()).unwrap_or_default(),
             missions: missions.collect(),
             maintainers: persons.map(|it| it.subject_id.to_string()).collect(),
-            keys: active.map(|it| (it.subject_id.to_string(), vec![it.public_key])).collect(),
+            keys: active.map(|subject| (subject.subject_id.to_string(), vec![subject.public_key])).collect(),
             served: served.map(|(name, it)| (name.clone(), it.paths.clone())).collect(),
         }
     }
@@ -122,26 +121,26 @@ fn texts<T: ToString>(values: &[T]) -> Vec<String> {
 /// The ratified blocks of a repository.
 pub fn blocks(constitution: &Constitution, repository: &str) -> Vec<Block> {
     let all = constitution.blocks.iter().filter(|it| !it.is_archived());
-    all.filter(|it| it.branch.repository.as_str() == repository)
-        .map(|it| Block { name: it.name.to_string(), paths: texts(&it.paths) })
+    all.filter(|block| block.branch.repository.as_str() == repository)
+        .map(|block| Block { name: block.name.to_string(), paths: texts(&block.paths) })
         .collect()
 }
 
 /// Reads the facts from the nodes. It caches ended missions between reads, because they never change.
 #[derive(Default)]
-pub struct Reader {
+pub struct FactsReader {
     /// The journal's history to which the ended missions belong.
     history: u64,
     /// The ended missions. The key numbers them from 1, in the order in which they have ended.
     ended: BTreeMap<u64, MissionOutline>,
 }
 
-impl Reader {
+impl FactsReader {
     /// Reads the current facts. Afterwards the client accepts the TLS keys of admitted subjects.
     ///
     /// # Errors
     /// [`Failure`] if no majority of the nodes shows the same rules in time.
-    pub async fn read(&mut self, client: &Client) -> Result<Facts, Failure> {
+    pub async fn read(&mut self, client: &Client) -> Result<JournalFacts, Failure> {
         let client = &client.for_call().await?;
         let position = client.signed_status().await?.record().tree_size;
         let rules =
@@ -150,7 +149,7 @@ impl Reader {
         self.add_ended(client, ended_count).await;
         missions.extend(self.ended.values().rev().cloned());
         let own_name = &client.credentials().identity().name;
-        Ok(Facts { position, missions, ..Facts::of_rules(rules, own_name, client.config()) })
+        Ok(JournalFacts { position, missions, ..JournalFacts::of_rules(rules, own_name, client.config()) })
     }
 
     /// Fetches a few of the ended missions that the cache lacks, the latest first. `count` is how many missions have
@@ -177,12 +176,12 @@ impl Reader {
 ///
 /// # Errors
 /// [`Failure`] if the nodes do not answer, or if the subject has several repositories.
-pub async fn for_clone(client: &Client, repository: Option<&str>) -> Result<Organism, Failure> {
-    let facts = Reader::default().read(client).await?;
+pub async fn for_clone(client: &Client, repository: Option<&str>) -> Result<OrganismFacts, Failure> {
+    let facts = FactsReader::default().read(client).await?;
     let rules = agreed_rules(&client.for_call().await?).await?;
     let identity = client.credentials().identity().clone();
-    let scopes =
-        enrolled(&facts.subjects, identity.role, &identity.name).map(|it| rules.repositories_among(&it.scopes));
+    let scopes = enrolled(&facts.subjects, identity.role, &identity.name)
+        .map(|subject| rules.repositories_among(&subject.scopes));
     let repository = match (repository, scopes.as_deref()) {
         (Some(name), _) => name,
         (None, Some([only])) => only.as_str(),
@@ -190,7 +189,7 @@ pub async fn for_clone(client: &Client, repository: Option<&str>) -> Result<Orga
             return Err(Failure::new(ExitCode::Usage, "name the repository with --repository"));
         }
     };
-    Ok(Organism { blocks: blocks(&rules.constitution, repository), ..facts.for_brain(repository) })
+    Ok(OrganismFacts { blocks: blocks(&rules.constitution, repository), ..facts.for_brain(repository) })
 }
 
 /// Asks all voting nodes for the rules. Returns as soon as a majority agrees on the constitution and the repositories.
@@ -214,7 +213,8 @@ async fn agreed_rules(client: &Client) -> Result<InForce, Failure> {
 
 fn of_majority(answers: &[InForce], majority: usize) -> Option<&InForce> {
     answers.iter().find(|one| {
-        let agrees = |it: &&InForce| it.constitution == one.constitution && it.repositories == one.repositories;
+        let agrees =
+            |other: &&InForce| other.constitution == one.constitution && other.repositories == one.repositories;
         answers.iter().filter(agrees).count() >= majority
     })
 }
@@ -224,7 +224,7 @@ fn of_majority(answers: &[InForce], majority: usize) -> Option<&InForce> {
 ///
 /// # Errors
 /// [`Failure`] if a name is invalid, or if no node answers.
-pub async fn journal_head(client: &Client, repository: &str, reference: &str) -> Result<Option<String>, Failure> {
+pub async fn landed_tip(client: &Client, repository: &str, reference: &str) -> Result<Option<String>, Failure> {
     let invalid = |fault: String| Failure::new(ExitCode::Usage, fault);
     let branch = GitRef {
         repository: Name::new(repository).map_err(|it| invalid(it.to_string()))?,
@@ -268,8 +268,8 @@ mod tests {
         (rules, repository.to_string())
     }
 
-    fn facts(rules: InForce) -> Facts {
-        Facts::of_rules(rules, "brain", &ClientConfig::default())
+    fn facts(rules: InForce) -> JournalFacts {
+        JournalFacts::of_rules(rules, "brain", &ClientConfig::default())
     }
 
     #[test]
@@ -332,14 +332,17 @@ mod tests {
 
     #[test]
     fn only_an_approved_carry_forward_counts() {
-        for (answer, is_carried) in
-            [(MissionDecision::Approve, true), (MissionDecision::Decline, false), (MissionDecision::Unblock { branch: 1 }, false)]
-        {
+        for (answer, is_carried) in [
+            (MissionDecision::Approve, true),
+            (MissionDecision::Decline, false),
+            (MissionDecision::Unblock { branch: 1 }, false),
+        ] {
             let mut world = World::with_work(blocker("any").contract);
             let mission = MissionNumber(1);
             let mut contract = contract(StepPhase::Work, ProofMethod::Judgement, "notes", "yes");
             contract.task = Some(LongText::lossy("mind the gap"));
-            let expected = is_carried.then(|| CarryForwardNotes { place: contract.place.clone(), text: "mind the gap".to_owned() });
+            let expected = is_carried
+                .then(|| CarryForwardNotes { place: contract.place.clone(), text: "mind the gap".to_owned() });
             let solved = |world: &mut World| {
                 world.claim_value(mission, digest("solved"));
                 let reading = world.readback(mission, &blocker("any").contract, digest("solved"));

@@ -1,5 +1,5 @@
-//! `redlatch-brain serve`, the service that answers questions about an organism's repositories. In these modules, *a
-//! brain* is what the service keeps for one repository: its clone, its snapshot (the index) and its records.
+//! `redlatch-brain serve`, the service that answers questions about an organism's repositories. For each
+//! repository it keeps a clone, a snapshot and the records.
 //!
 //! ```text
 //!   remote ═ mutual TLS ═▶ listener ─▶ runtime (schedule decides) ─▶ backend: clone, parsers, checkpoints, stores

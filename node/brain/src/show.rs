@@ -1,17 +1,15 @@
 //! Formats the brain's answers for the terminal. All text from a repository is escaped, and each line of source code
 //! begins with `|`, so that neither can be mistaken for the brain's own output.
-//!
-//! A *hit* is one result, such as a file or a symbol. A *limit* is a caveat on the answer.
 
 use std::fmt::Write;
 
 use redlatch_base::Ignore;
 use redlatch_brain_graph::words::quoted;
-use redlatch_brain_model::{BrainAnswer, HitKind, ExtractionOutcome, Request};
+use redlatch_brain_model::{BrainAnswer, ExtractionOutcome, HitKind, Request};
 use redlatch_client::escape;
 use redlatch_terminal::output;
 
-use crate::local::{FileOutcome, Files};
+use crate::local::{FileOutcome, IngestReport};
 
 /// The hits, one a line, with source and signatures below them.
 pub(crate) fn hits(answer: &BrainAnswer) -> String {
@@ -52,7 +50,7 @@ pub(crate) fn hits(answer: &BrainAnswer) -> String {
     text
 }
 
-/// The verdict, its hit rate and the limits.
+/// The verdict, its hit rate and the warnings.
 pub(crate) fn verdict(answer: &BrainAnswer) -> String {
     let rate = answer.hit_rate.iter().map(|it| format!("hit rate: {}", it.text));
     let uncommitted = match answer.uncommitted {
@@ -66,18 +64,27 @@ pub(crate) fn verdict(answer: &BrainAnswer) -> String {
 }
 
 /// The outcomes of an ingest. Without `all`, lists only the files that a parser has tried and not read completely.
-pub(crate) fn files(ingested: &Files, all: bool) -> String {
+pub(crate) fn files(ingested: &IngestReport, all: bool) -> String {
     let word = |outcome: ExtractionOutcome| format!("{outcome:?}").to_uppercase();
-    let is_listed = |it: &&FileOutcome| {
-        all || it.outcome == ExtractionOutcome::Failed || (it.outcome != ExtractionOutcome::Ingested && !it.provider.starts_with("text/"))
+    let is_listed = |file: &&FileOutcome| {
+        all || file.outcome == ExtractionOutcome::Failed
+            || (file.outcome != ExtractionOutcome::Ingested && !file.provider.starts_with("text/"))
     };
-    let row = |it: &FileOutcome| vec![word(it.outcome), it.provider.clone(), it.path.clone(), it.reason.clone()];
+    let row =
+        |file: &FileOutcome| vec![word(file.outcome), file.provider.clone(), file.path.clone(), file.reason.clone()];
     let rows: Vec<Vec<String>> = ingested.files.iter().filter(is_listed).map(row).collect();
     let count = |outcome| {
         let files = ingested.files.iter().filter(|file| file.outcome == outcome);
         format!("{} {}", files.count(), word(outcome))
     };
-    let counts = [ExtractionOutcome::Ingested, ExtractionOutcome::Degraded, ExtractionOutcome::Unsupported, ExtractionOutcome::Failed].map(count).join(", ");
+    let counts = [
+        ExtractionOutcome::Ingested,
+        ExtractionOutcome::Degraded,
+        ExtractionOutcome::Unsupported,
+        ExtractionOutcome::Failed,
+    ]
+    .map(count)
+    .join(", ");
     let table =
         if rows.is_empty() { String::new() } else { output::table(&["outcome", "provider", "path", "reason"], &rows) };
     format!("{table}{counts} (commit {:.12}, snapshot {:.12})\n", ingested.commit, ingested.snapshot)

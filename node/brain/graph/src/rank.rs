@@ -1,8 +1,6 @@
 //! Ranks a snapshot's files for the words of a question. `seek`, the calibration and the benchmark use this ranking.
 //!
-//! The words are reduced to *terms*, their normalized parts. A *signal* is one kind of evidence for a file, such as
-//! BM25 (the usual score of a text search), or past commits whose *subject* line has the same terms. Each signal gives
-//! a file a fixed-point number from 0 to [`ONE`], and the file's score is a weighted sum of the signals.
+//! A file's score is the weighted sum of its [`RankingSignals`], each a fixed-point number from 0 to [`ONE`].
 
 mod odds;
 mod sentences;
@@ -12,7 +10,7 @@ use std::collections::BTreeSet;
 
 use crate::error::Error;
 use crate::kinds::{self, FileRole};
-use crate::snapshot::{Change, Field, File, FileId, Postings, Snapshot};
+use crate::snapshot::{CommittedFile, FileId, IndexField, PastChange, Postings, Snapshot};
 use crate::view::View;
 use crate::words;
 
@@ -25,24 +23,35 @@ const TERMS_MAX: usize = 64;
 /// A commit has half its weight once this many later commits follow it.
 const HALF_LIFE: u64 = 200;
 /// For how many of the best files the linked files get the signal `neighbour`.
-const SEEDS: usize = 3;
+const FILES_WITH_NEIGHBOURS: usize = 3;
 /// Words that are left out of a question, because they do not help to find a file.
 const STOP_WORDS: &str = "a about an and are as at be by can do does for from has have how if in into is it its of on or our should so \
     that the their there this to was we what when where which who why will with";
 
 /// How much each signal counts. The benchmark's baselines are rankings with one signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Weights {
-    pub(crate) seek: Signals,
-    /// The factors, in thousandths, for the score of a test, a document, a file of the role `Other`, and a generated
-    /// file.
-    pub(crate) roles: [u64; 4],
+pub struct RankingWeights {
+    pub(crate) seek: RankingSignals,
+    role_factors: RoleFactors,
 }
 
-/// The evidence that a file answers a question. `Weights` uses the same struct for the weight of each signal.
+/// The factors, in thousandths, for the score of a file that is not code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct RoleFactors {
+    test: u64,
+    document: u64,
+    other: u64,
+    generated: u64,
+}
+
+impl RoleFactors {
+    const NEUTRAL: RoleFactors = RoleFactors { test: ONE, document: ONE, other: ONE, generated: ONE };
+}
+
+/// The evidence that a file answers a question. `RankingWeights` also uses this struct, for the weight of each signal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Signals {
-    /// BM25 over text and path.
+pub(crate) struct RankingSignals {
+    /// BM25, the usual score of a text search, over text and path.
     pub(crate) words: u64,
     /// The share of the question that is in the file.
     pub(crate) coverage: u64,
@@ -54,7 +63,7 @@ pub(crate) struct Signals {
     pub(crate) names: u64,
     /// The file defines a name of the question.
     pub(crate) defines: u64,
-    /// Commits with a similar subject have changed the file.
+    /// Commits with a similar subject line have changed the file.
     pub(crate) history: u64,
     /// The file has changed often and lately.
     pub(crate) activity: u64,
@@ -62,10 +71,10 @@ pub(crate) struct Signals {
     pub(crate) neighbour: u64,
 }
 
-impl Weights {
+impl RankingWeights {
     /// The brain's own ranking, fitted on the benchmark's training repositories.
-    pub const MIXED: Weights = Weights {
-        seek: Signals {
+    pub const MIXED: RankingWeights = RankingWeights {
+        seek: RankingSignals {
             words: 46,
             coverage: 7,
             path: 23,
@@ -76,16 +85,20 @@ impl Weights {
             activity: 12,
             neighbour: 2,
         },
-        roles: [800, 700, 600, 300],
+        role_factors: RoleFactors { test: 800, document: 700, other: 600, generated: 300 },
     };
     /// Words alone.
-    pub const BM25: Weights = Weights { seek: Signals { words: 100, ..Signals::NONE }, roles: [ONE; 4] };
+    pub const BM25: RankingWeights = RankingWeights {
+        seek: RankingSignals { words: 100, ..RankingSignals::NONE },
+        role_factors: RoleFactors::NEUTRAL,
+    };
     /// Only the commits that have changed two files together. This is the baseline for `impact`.
-    pub const CO_CHANGE: Weights = Weights { seek: Signals::NONE, roles: [ONE; 4] };
+    pub const CO_CHANGE: RankingWeights =
+        RankingWeights { seek: RankingSignals::NONE, role_factors: RoleFactors::NEUTRAL };
 }
 
-impl Signals {
-    const NONE: Signals = Signals {
+impl RankingSignals {
+    const NONE: RankingSignals = RankingSignals {
         words: 0,
         coverage: 0,
         path: 0,
@@ -112,11 +125,11 @@ impl Signals {
     }
 }
 
-fn mix(values: &[u64], weights: &[u64]) -> u64 {
+fn weighted_sum(values: &[u64], weights: &[u64]) -> u64 {
     values.iter().zip(weights).map(|(value, weight)| value * weight).sum()
 }
 
-fn narrow(score: u64) -> u32 {
+fn clamp_to_u32(score: u64) -> u32 {
     u32::try_from(score).unwrap_or(u32::MAX)
 }
 
@@ -154,7 +167,7 @@ pub(crate) fn recency(age: usize) -> u64 {
 }
 
 /// Scales one signal, so that its largest value is [`ONE`].
-fn normalize(all: &mut [Signals], signal: fn(&mut Signals) -> &mut u64) {
+fn normalize(all: &mut [RankingSignals], signal: fn(&mut RankingSignals) -> &mut u64) {
     let most = all.iter_mut().map(|it| *signal(it)).max().unwrap_or(0).max(1);
     for value in all.iter_mut().map(signal) {
         *value = *value * ONE / most;
@@ -166,7 +179,7 @@ pub(crate) fn activity(snapshot: &Snapshot) -> Result<Vec<u64>, Error> {
     Ok(activity_in(snapshot.files(), snapshot.changes()?))
 }
 
-fn activity_in(files: &[File], changes: &[Change]) -> Vec<u64> {
+fn activity_in(files: &[CommittedFile], changes: &[PastChange]) -> Vec<u64> {
     let mut all = vec![0; files.len()];
     for (age, change) in changes.iter().enumerate() {
         for file in &change.files {
@@ -181,7 +194,7 @@ fn activity_in(files: &[File], changes: &[Change]) -> Vec<u64> {
 }
 
 /// A term of a question.
-pub(crate) struct Term {
+pub(crate) struct QuestionTerm {
     pub(crate) text: String,
     pub(crate) rarity: u64,
     /// The files that have it in their text or path, ascending.
@@ -194,7 +207,7 @@ pub(crate) struct Term {
 }
 
 /// A word of a question that may be the name of a symbol.
-pub(crate) struct Name {
+pub(crate) struct QuestionName {
     pub(crate) text: String,
     /// Whether the word is surely meant as a name: it is a compound such as `open_file`, or the question's only word.
     pub(crate) is_certain: bool,
@@ -203,13 +216,13 @@ pub(crate) struct Name {
 }
 
 /// What a snapshot knows about a question.
-pub(crate) struct Evidence {
-    pub(crate) terms: Vec<Term>,
-    pub(crate) names: Vec<Name>,
+pub(crate) struct SearchEvidence {
+    pub(crate) terms: Vec<QuestionTerm>,
+    pub(crate) names: Vec<QuestionName>,
     /// The signals of every file, by `FileId`.
-    pub(crate) signals: Vec<Signals>,
+    pub(crate) signals: Vec<RankingSignals>,
     /// The largest share of the question that is in the subject of one earlier commit.
-    pub(crate) precedent: u64,
+    pub(crate) best_subject_share: u64,
     /// The number of earlier commits.
     pub(crate) commits: usize,
 }
@@ -221,43 +234,60 @@ fn content_words(question: &str) -> Vec<&str> {
     let is_stop_word = |word: &str| STOP_WORDS.split(' ').any(|it| it.eq_ignore_ascii_case(word));
     let mut seen = BTreeSet::new();
     let all: Vec<&str> = words::identifiers(question).filter(|it| seen.insert(*it)).collect();
-    let kept: Vec<&str> = all.iter().copied().filter(|it| !is_issue(it) && !is_stop_word(it)).take(TERMS_MAX).collect();
+    let kept: Vec<&str> =
+        all.iter().copied().filter(|word| !is_issue(word) && !is_stop_word(word)).take(TERMS_MAX).collect();
     if kept.is_empty() { all } else { kept }
 }
 
 /// The words of a question, and their distinct terms.
-pub(crate) struct Question {
+pub(crate) struct SearchQuestion {
     words: Vec<String>,
     terms: Vec<String>,
 }
 
-impl Question {
-    pub(crate) fn new(snapshot: &Snapshot, text: &str) -> Result<Question, Error> {
+impl SearchQuestion {
+    pub(crate) fn new(snapshot: &Snapshot, text: &str) -> Result<SearchQuestion, Error> {
         let words = sentences::words(snapshot, &content_words(text))?;
         let mut seen = BTreeSet::new();
         let terms = words.iter().flat_map(|it| words::terms(it)).filter(|it| seen.insert(it.clone()));
-        Ok(Question { terms: terms.take(TERMS_MAX).collect(), words: words.into_iter().map(str::to_owned).collect() })
+        Ok(SearchQuestion {
+            terms: terms.take(TERMS_MAX).collect(),
+            words: words.into_iter().map(str::to_owned).collect(),
+        })
     }
 
     /// The keys to look up in the word index for this question.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = (Field, String)> {
-        let fields = |term: &String| [Field::Text, Field::Path, Field::Names].map(|it| (it, term.clone()));
-        self.terms.iter().flat_map(fields).chain(self.words.iter().map(|it| (Field::Defines, words::fold(it))))
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (IndexField, String)> {
+        let fields =
+            |term: &String| [IndexField::Text, IndexField::Path, IndexField::Names].map(|it| (it, term.clone()));
+        self.terms.iter().flat_map(fields).chain(self.words.iter().map(|word| (IndexField::Defines, words::fold(word))))
     }
 }
 
-impl Evidence {
-    pub(crate) fn gather(snapshot: &Snapshot, question: &str) -> Result<Evidence, Error> {
-        let question = Question::new(snapshot, question)?;
-        Ok(Evidence::new(snapshot.files(), snapshot.changes()?, &snapshot.lookup(question.keys())?, &question))
+impl SearchEvidence {
+    pub(crate) fn gather(snapshot: &Snapshot, question: &str) -> Result<SearchEvidence, Error> {
+        let question = SearchQuestion::new(snapshot, question)?;
+        Ok(SearchEvidence::new(snapshot.files(), snapshot.changes()?, &snapshot.lookup(question.keys())?, &question))
     }
 
-    /// Computes the signals of all files. `postings` must have an entry for each of [`Question::keys`].
-    pub(crate) fn new(files: &[File], changes: &[Change], postings: &Postings, question: &Question) -> Evidence {
-        let signals =
-            activity_in(files, changes).into_iter().map(|activity| Signals { activity, ..Signals::NONE }).collect();
-        let mut evidence =
-            Evidence { terms: Vec::new(), names: Vec::new(), signals, precedent: 0, commits: changes.len() };
+    /// Computes the signals of all files. `postings` must have an entry for each of [`SearchQuestion::keys`].
+    pub(crate) fn new(
+        files: &[CommittedFile],
+        changes: &[PastChange],
+        postings: &Postings,
+        question: &SearchQuestion,
+    ) -> SearchEvidence {
+        let signals = activity_in(files, changes)
+            .into_iter()
+            .map(|activity| RankingSignals { activity, ..RankingSignals::NONE })
+            .collect();
+        let mut evidence = SearchEvidence {
+            terms: Vec::new(),
+            names: Vec::new(),
+            signals,
+            best_subject_share: 0,
+            commits: changes.len(),
+        };
         evidence.add_terms(files, postings, &question.terms);
         evidence.add_names(postings, &question.words);
         evidence.add_history(changes);
@@ -265,12 +295,12 @@ impl Evidence {
     }
 
     /// Sets the signals that come from the word index: `words`, `coverage`, `path`, `names` and `file_name`.
-    fn add_terms(&mut self, files: &[File], postings: &Postings, terms: &[String]) {
+    fn add_terms(&mut self, files: &[CommittedFile], postings: &Postings, terms: &[String]) {
         let average = files.iter().map(|it| u64::from(it.length)).sum::<u64>() / files.len().max(1) as u64;
         let mut counts = vec![0_u32; files.len()];
         for text in terms {
             let [in_text, in_paths, in_names] =
-                [Field::Text, Field::Path, Field::Names].map(|it| &postings[&(it, text.clone())]);
+                [IndexField::Text, IndexField::Path, IndexField::Names].map(|it| &postings[&(it, text.clone())]);
             let mut having = Vec::new();
             for (file, count) in in_text.iter().chain(in_paths) {
                 if counts[*file] == 0 {
@@ -293,7 +323,7 @@ impl Evidence {
             for (file, count) in in_names {
                 self.signals[*file].names += name_rarity * saturated(*count, ONE);
             }
-            self.terms.push(Term {
+            self.terms.push(QuestionTerm {
                 text: text.clone(),
                 rarity: weight,
                 files: having,
@@ -322,19 +352,19 @@ impl Evidence {
         for word in words {
             let is_certain = words::is_compound(word) || words.len() == 1;
             let definitions =
-                Vec::from_iter(postings[&(Field::Defines, words::fold(word))].iter().map(|&(file, _)| file));
+                Vec::from_iter(postings[&(IndexField::Defines, words::fold(word))].iter().map(|&(file, _)| file));
             let weight = if is_certain { 2 * ONE } else { ONE / 2 };
             let share = weight / (definitions.len() as u64 + 1);
             for file in &definitions {
                 self.signals[*file].defines = (self.signals[*file].defines + share).min(ONE);
             }
-            self.names.push(Name { text: word.clone(), is_certain, definitions });
+            self.names.push(QuestionName { text: word.clone(), is_certain, definitions });
         }
     }
 
-    /// Sets the signal `history`, and `precedent`. A commit raises the files that it changed. It counts more if its
-    /// subject has more of the question's terms, if it is recent, and if it changed few files.
-    fn add_history(&mut self, changes: &[Change]) {
+    /// Sets the signal `history`, and `best_subject_share`. A commit raises the files that it changed. It counts more
+    /// if its subject has more of the question's terms, if it is recent, and if it changed few files.
+    fn add_history(&mut self, changes: &[PastChange]) {
         // For each term, the ages of the commits whose subject has it.
         let mut having = vec![Vec::new(); self.terms.len()];
         for (age, change) in changes.iter().enumerate() {
@@ -356,7 +386,7 @@ impl Evidence {
         }
         for (age, change) in changes.iter().enumerate().filter(|&(age, _)| shared[age] > 0) {
             let share = shared[age] * ONE / total;
-            self.precedent = self.precedent.max(share);
+            self.best_subject_share = self.best_subject_share.max(share);
             let weight = share * share * share * recency(age) / (ONE * (change.files.len() as u64 + 2));
             for file in &change.files {
                 self.signals[*file].history += weight;
@@ -370,9 +400,9 @@ impl Evidence {
 
     /// The files that fit the question, best first, with their scores. It ranks twice: the best files of the first
     /// ranking give the signal `neighbour` to their linked files.
-    pub(crate) fn rank(&mut self, snapshot: &Snapshot, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
-        for (seed, _) in self.order(snapshot, weights).into_iter().take(SEEDS) {
-            for link in snapshot.dependencies(seed)?.into_iter().chain(snapshot.dependants(seed)?) {
+    pub(crate) fn rank(&mut self, snapshot: &Snapshot, weights: &RankingWeights) -> Result<Vec<(FileId, u32)>, Error> {
+        for (best_file, _) in self.order(snapshot, weights).into_iter().take(FILES_WITH_NEIGHBOURS) {
+            for link in snapshot.dependencies(best_file)?.into_iter().chain(snapshot.dependants(best_file)?) {
                 self.signals[link.file].neighbour += u64::from(link.weight).isqrt();
             }
         }
@@ -380,14 +410,16 @@ impl Evidence {
         Ok(self.order(snapshot, weights))
     }
 
-    fn order(&self, snapshot: &Snapshot, weights: &Weights) -> Vec<(FileId, u32)> {
+    fn order(&self, snapshot: &Snapshot, weights: &RankingWeights) -> Vec<(FileId, u32)> {
         let asks_for = |stems: &[&str]| self.terms.iter().any(|it| stems.contains(&it.text.as_str()));
-        let [test, document, other, generated] = weights.roles;
+        let RoleFactors { test, document, other, generated } = weights.role_factors;
         // If the question asks for tests or documents, those keep their full score.
         let test = if asks_for(&["test"]) { ONE } else { test };
         let document = if asks_for(&["doc", "document", "readm", "guid", "manual"]) { ONE } else { document };
         let mut ranked = Vec::new();
-        for (file, signals) in self.signals.iter().enumerate().filter(|(_, it)| it.words + it.history > 0) {
+        for (file, signals) in
+            self.signals.iter().enumerate().filter(|(_, signals)| signals.words + signals.history > 0)
+        {
             let factor = match snapshot.files()[file].role {
                 FileRole::Code => ONE,
                 FileRole::Test => test,
@@ -395,7 +427,7 @@ impl Evidence {
                 FileRole::Other => other,
                 FileRole::Generated => generated,
             };
-            ranked.push((file, narrow(mix(&signals.values(), &weights.seek.values()) * factor / ONE)));
+            ranked.push((file, clamp_to_u32(weighted_sum(&signals.values(), &weights.seek.values()) * factor / ONE)));
         }
         best_first(ranked)
     }
@@ -409,9 +441,9 @@ pub(crate) fn best_first(mut ranked: Vec<(FileId, u32)>) -> Vec<(FileId, u32)> {
 }
 
 impl View<'_> {
-    /// All files that fit the words, best first, with their scores. With [`Weights::MIXED`] this is the order of `seek`.
-    pub fn ranking(&self, words: &str, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
-        Evidence::gather(self.snapshot, words)?.rank(self.snapshot, weights)
+    /// All files that fit the words, best first, with their scores. `seek` uses [`RankingWeights::MIXED`].
+    pub fn ranking(&self, words: &str, weights: &RankingWeights) -> Result<Vec<(FileId, u32)>, Error> {
+        SearchEvidence::gather(self.snapshot, words)?.rank(self.snapshot, weights)
     }
 }
 

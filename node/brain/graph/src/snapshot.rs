@@ -1,17 +1,16 @@
-//! A *snapshot* is everything that the brain knows about one commit. An ingest builds it, queries read it, and it never
-//! changes. It is stored as a list of *pages*, in this order (the first column is the number of pages):
+//! The brain's index of one commit. An ingest builds it, queries read it, and it never changes. It is stored in pages:
 //!
-//! | pages | hold |
+//! | number of pages | content |
 //! |---|---|
 //! | 1 | the commit, its files and the calibration |
 //! | 2 | the latest commits: as git has them, and as queries need them |
 //! | `SEGMENTS` × `BUCKETS` | the word index |
-//! | 1 for each file | its [`Content`] |
+//! | 1 for each file | its [`IndexedContent`] |
 //! | 1 for `LINK_GROUP` files | their references to each other |
 //!
-//! The word index maps each *term*, a normalized word, to the files that have it. A hash of a file's path assigns the
-//! file to a *segment*, so a commit that changes one file rebuilds only one segment. Within a segment, a hash of the
-//! term selects the *bucket*, so a lookup reads one page of each segment.
+//! The word index maps each term to the files that have it. It is split into segments by a hash of the file's path, so
+//! a commit that changes one file rebuilds only one segment. Each segment is split into buckets by a hash of the term,
+//! so a lookup reads one page of each segment.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -19,9 +18,9 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use minicbor::{Decode, Decoder, Encode};
-use redlatch_brain_model::{Extraction, Extractor, ExtractionOutcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Extractor};
 
-use crate::calibration::{CalibrationBase, Calibration};
+use crate::calibration::{Calibration, CalibrationBase};
 use crate::error::Error;
 use crate::git::ObjectId;
 use crate::kinds::FileRole;
@@ -41,7 +40,7 @@ pub type FileId = usize;
 
 /// A file of the commit.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct File {
+pub struct CommittedFile {
     /// Its path.
     #[n(0)]
     pub path: String,
@@ -64,7 +63,7 @@ pub struct File {
 
 /// The first page of a snapshot.
 #[derive(Encode, Decode)]
-pub(crate) struct Head {
+pub(crate) struct SnapshotHeader {
     #[n(0)]
     pub(crate) commit: ObjectId,
     /// The patterns of the permitted paths.
@@ -72,11 +71,11 @@ pub(crate) struct Head {
     pub(crate) patterns: Vec<String>,
     #[n(2)]
     pub(crate) is_shallow: bool,
-    /// One example path for each extension, with the name and version of its *provider*, the parser that read it.
+    /// One example path for each extension, with the name and version of the parser that read it.
     #[n(3)]
-    pub(crate) providers: Vec<(String, String)>,
+    pub(crate) parser_versions: Vec<(String, String)>,
     #[n(4)]
-    pub(crate) files: Vec<File>,
+    pub(crate) files: Vec<CommittedFile>,
     /// The commit at which the calibration was measured. `None` if the history is too short.
     #[n(5)]
     pub(crate) base: Option<CalibrationBase>,
@@ -84,12 +83,12 @@ pub(crate) struct Head {
     pub(crate) calibration: Calibration,
 }
 
-/// The page of one file: what its provider found in it. Each list is a string with one item on each line, so that an
+/// The page of one file: what its parser found in it. Each list is a string with one item on each line, so that an
 /// ingest can read it without copying.
 #[derive(Encode, Decode)]
-pub(crate) struct Content<'a> {
+pub(crate) struct IndexedContent<'a> {
     #[b(0)]
-    pub(crate) provider: &'a str,
+    pub(crate) parser: &'a str,
     /// The file's entries for the word index. Each line has a term behind the prefix of its field, a space, and a
     /// count.
     #[b(1)]
@@ -110,11 +109,11 @@ pub(crate) struct Content<'a> {
 
 /// The result of a lookup in the word index. For each term, it lists the files that have the term, sorted by file, and
 /// how often the term occurs in each.
-pub(crate) type Postings = BTreeMap<(Field, String), Vec<(FileId, u32)>>;
+pub(crate) type Postings = BTreeMap<(IndexField, String), Vec<(FileId, u32)>>;
 
 /// The parts of the word index.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Field {
+pub(crate) enum IndexField {
     /// Terms of the text.
     Text,
     /// Terms of the path.
@@ -127,35 +126,35 @@ pub(crate) enum Field {
     Uses,
 }
 
-impl Field {
+impl IndexField {
     pub(crate) fn prefix(self) -> &'static str {
         match self {
-            Field::Text => "",
-            Field::Path => "/",
-            Field::Names => "#",
-            Field::Defines => "=",
-            Field::Uses => ">",
+            IndexField::Text => "",
+            IndexField::Path => "/",
+            IndexField::Names => "#",
+            IndexField::Defines => "=",
+            IndexField::Uses => ">",
         }
     }
 }
 
 /// An earlier commit that has changed a few files.
 #[derive(Clone, Debug, Encode, Decode)]
-pub struct Change {
+pub struct PastChange {
     /// The terms of its subject, sorted, with blanks between them.
     #[n(0)]
     pub(crate) terms: String,
     /// Those of its files that still exist.
     #[n(1)]
     pub files: Vec<FileId>,
-    /// The number of later commits. This includes merges and large commits, which have no `Change`.
+    /// The number of later commits. This includes merges and large commits, which have no `PastChange`.
     #[n(2)]
     pub(crate) position: usize,
 }
 
 /// A reference between two files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Link {
+pub struct FileLink {
     /// The other file.
     #[n(0)]
     pub file: FileId,
@@ -168,11 +167,11 @@ pub struct Link {
 }
 
 #[derive(Clone, Default, Encode, Decode)]
-pub(crate) struct Links {
+pub(crate) struct FileLinks {
     #[n(0)]
-    pub(crate) dependencies: Vec<Link>,
+    pub(crate) dependencies: Vec<FileLink>,
     #[n(1)]
-    pub(crate) dependants: Vec<Link>,
+    pub(crate) dependants: Vec<FileLink>,
 }
 
 /// Maps `text` to a number below `slots`. The hash is FNV-1a, which gives the same result on every machine.
@@ -182,7 +181,7 @@ pub(crate) fn slot(text: &str, slots: usize) -> usize {
 }
 
 /// The files of each segment.
-pub(crate) fn segments(files: &[File]) -> Vec<Vec<FileId>> {
+pub(crate) fn segments(files: &[CommittedFile]) -> Vec<Vec<FileId>> {
     let mut segments = vec![Vec::new(); SEGMENTS];
     for (id, file) in files.iter().enumerate() {
         segments[file.segment % SEGMENTS].push(id);
@@ -193,15 +192,15 @@ pub(crate) fn segments(files: &[File]) -> Vec<Vec<FileId>> {
 /// Files, symbols, references, words and history of one commit.
 pub struct Snapshot {
     pub(crate) pages: SnapshotPages,
-    pub(crate) head: Head,
+    pub(crate) header: SnapshotHeader,
     pub(crate) segments: Vec<Vec<FileId>>,
-    changes: OnceLock<Vec<Change>>,
+    changes: OnceLock<Vec<PastChange>>,
 }
 
 impl Snapshot {
     pub(crate) fn of_pages(pages: SnapshotPages) -> Result<Snapshot, Error> {
-        let head: Head = minicbor::decode(&pages.read(0)?)?;
-        Ok(Snapshot { segments: segments(&head.files), pages, head, changes: OnceLock::new() })
+        let header: SnapshotHeader = minicbor::decode(&pages.read(0)?)?;
+        Ok(Snapshot { segments: segments(&header.files), pages, header, changes: OnceLock::new() })
     }
 
     /// Opens a file with the [`Snapshot::bytes`] of a snapshot. Queries read only the parts that they need.
@@ -221,7 +220,7 @@ impl Snapshot {
 
     /// The commit.
     pub fn commit(&self) -> ObjectId {
-        self.head.commit
+        self.header.commit
     }
 
     /// SHA-256 over everything in the snapshot, in hex.
@@ -231,22 +230,22 @@ impl Snapshot {
 
     /// The patterns of the paths that its ingest has permitted.
     pub fn patterns(&self) -> &[String] {
-        &self.head.patterns
+        &self.header.patterns
     }
 
     /// Whether the clone lacked some of the commits that a snapshot reads.
     pub fn is_shallow(&self) -> bool {
-        self.head.is_shallow
+        self.header.is_shallow
     }
 
-    /// Whether `extractor` still has the providers that have read the files.
-    pub fn has_providers_of(&self, extractor: &dyn Extractor) -> bool {
-        self.head.providers.iter().all(|(path, provider)| extractor.provider(path) == provider)
+    /// Whether `extractor` still has the parsers that have read the files.
+    pub fn matches_parsers_of(&self, extractor: &dyn Extractor) -> bool {
+        self.header.parser_versions.iter().all(|(path, parser)| extractor.provider(path) == parser)
     }
 
     /// All permitted files, sorted by path.
-    pub fn files(&self) -> &[File] {
-        &self.head.files
+    pub fn files(&self) -> &[CommittedFile] {
+        &self.header.files
     }
 
     /// The file with this path.
@@ -254,43 +253,43 @@ impl Snapshot {
         self.files().binary_search_by(|it| it.path.as_str().cmp(path)).ok()
     }
 
-    /// The name and version of the provider that has read a file.
-    pub fn provider(&self, file: FileId) -> Result<String, Error> {
-        Ok(minicbor::decode::<Content<'_>>(&self.pages.read(FIRST_FILE_PAGE + file)?)?.provider.to_owned())
+    /// The name and version of the parser that has read a file.
+    pub fn parser(&self, file: FileId) -> Result<String, Error> {
+        Ok(minicbor::decode::<IndexedContent<'_>>(&self.pages.read(FIRST_FILE_PAGE + file)?)?.parser.to_owned())
     }
 
-    /// What the provider has read from a file.
+    /// What the parser has read from a file.
     pub fn extraction(&self, file: FileId) -> Result<Extraction, Error> {
         let page = self.pages.read(FIRST_FILE_PAGE + file)?;
-        Ok(minicbor::decode(minicbor::decode::<Content<'_>>(&page)?.extraction)?)
+        Ok(minicbor::decode(minicbor::decode::<IndexedContent<'_>>(&page)?.extraction)?)
     }
 
     /// The source files that define `name`, in any letter case and with any underscores.
     pub fn definitions(&self, name: &str) -> Result<Vec<FileId>, Error> {
-        self.files_with(Field::Defines, &words::fold(name))
+        self.files_with(IndexField::Defines, &words::fold(name))
     }
 
     /// The files that use or cite exactly this name.
     pub fn users(&self, name: &str) -> Result<Vec<FileId>, Error> {
-        self.files_with(Field::Uses, name)
+        self.files_with(IndexField::Uses, name)
     }
 
     /// The files whose text has `word`, in any spelling with the same terms.
     pub fn mentions(&self, word: &str) -> Result<Vec<FileId>, Error> {
-        self.files_with(Field::Text, &words::terms(word).pop().unwrap_or_default())
+        self.files_with(IndexField::Text, &words::terms(word).pop().unwrap_or_default())
     }
 
-    fn files_with(&self, field: Field, term: &str) -> Result<Vec<FileId>, Error> {
+    fn files_with(&self, field: IndexField, term: &str) -> Result<Vec<FileId>, Error> {
         Ok(self.postings(field, term)?.into_iter().map(|(file, _)| file).collect())
     }
 
     /// The files that have a term, each with its count, sorted by file.
-    pub(crate) fn postings(&self, field: Field, term: &str) -> Result<Vec<(FileId, u32)>, Error> {
+    pub(crate) fn postings(&self, field: IndexField, term: &str) -> Result<Vec<(FileId, u32)>, Error> {
         Ok(self.lookup([(field, term.to_owned())].into_iter())?.into_values().next().unwrap_or_default())
     }
 
     /// The postings of many terms. Reads each page at most once.
-    pub(crate) fn lookup(&self, terms: impl Iterator<Item = (Field, String)>) -> Result<Postings, Error> {
+    pub(crate) fn lookup(&self, terms: impl Iterator<Item = (IndexField, String)>) -> Result<Postings, Error> {
         let mut all: Postings = terms.map(|it| (it, Vec::new())).collect();
         // Group the keys by bucket. Each key comes with a reference to its list in `all`, which the loop below fills.
         let mut buckets = BTreeMap::<usize, BTreeMap<String, _>>::new();
@@ -322,24 +321,24 @@ impl Snapshot {
         Ok(all)
     }
 
-    fn links(&self, file: FileId) -> Result<Links, Error> {
+    fn links(&self, file: FileId) -> Result<FileLinks, Error> {
         let page = self.pages.read(FIRST_FILE_PAGE + self.files().len() + file / LINK_GROUP)?;
-        let group: Vec<Links> = minicbor::decode(&page)?;
+        let group: Vec<FileLinks> = minicbor::decode(&page)?;
         group.into_iter().nth(file % LINK_GROUP).ok_or(Error::Corrupt)
     }
 
     /// The files that a file uses or cites.
-    pub fn dependencies(&self, file: FileId) -> Result<Vec<Link>, Error> {
+    pub fn dependencies(&self, file: FileId) -> Result<Vec<FileLink>, Error> {
         Ok(self.links(file)?.dependencies)
     }
 
     /// The files that use or cite a file.
-    pub fn dependants(&self, file: FileId) -> Result<Vec<Link>, Error> {
+    pub fn dependants(&self, file: FileId) -> Result<Vec<FileLink>, Error> {
         Ok(self.links(file)?.dependants)
     }
 
     /// The latest commits that have changed a few files, newest first.
-    pub fn changes(&self) -> Result<&[Change], Error> {
+    pub fn changes(&self) -> Result<&[PastChange], Error> {
         if let Some(changes) = self.changes.get() {
             return Ok(changes);
         }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use redlatch_brain_extract::InProcessExtractor;
 
-use crate::{PermittedPaths, IngestPlan, IndexedRepository, Snapshot, View, ingest};
+use crate::{IndexedRepository, IngestPlan, PermittedPaths, Snapshot, View, ingest};
 
 /// A work tree in a temporary folder.
 pub(crate) struct Project {
@@ -52,7 +52,13 @@ impl Project {
     /// The plan for `HEAD`.
     pub(crate) fn plan<'a>(&self, paths: &'a PermittedPaths) -> IngestPlan<'a> {
         let commit = self.repository.resolve("HEAD").unwrap();
-        IngestPlan { commit, paths, previous: None, extractor: &InProcessExtractor, progress: &|_| ControlFlow::Continue(()) }
+        IngestPlan {
+            commit,
+            paths,
+            previous: None,
+            extractor: &InProcessExtractor,
+            progress: &|_| ControlFlow::Continue(()),
+        }
     }
 
     /// Builds the snapshot of `HEAD`, without reusing an earlier snapshot.

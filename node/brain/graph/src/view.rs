@@ -1,12 +1,10 @@
 //! `View`, the snapshot and repository on which every query runs, and the helpers that the queries share.
 //!
-//! A *spec* is the text by which a request points to code: `PATH`, `PATH:FIRST-LAST`, `PATH:SYMBOL` or a symbol. It
-//! resolves to *places*, which are files of the snapshot or parts of them. An answer reports a place as an *anchor*:
-//! its commit, path and lines, with a digest of those lines. A *limit* in an answer is a warning about what may be
-//! missing.
+//! A request points to code with a text such as `PATH:SYMBOL`, which resolves to `CodeLocation`s. An answer reports
+//! each location as an `Anchor`: its commit, path and lines, with a digest of those lines.
 
 use redlatch_brain_model::{
-    Anchor, BrainAnswer, Extractor, Hit, HitKind, Limit, LimitKind, Lines, ExtractionOutcome, Symbol, Confidence,
+    Anchor, BrainAnswer, Confidence, ExtractionOutcome, Extractor, Hit, HitKind, Limit, LimitKind, Lines, Symbol,
 };
 use sha2::{Digest, Sha256};
 
@@ -34,7 +32,7 @@ pub struct View<'a> {
 
 /// A file, or a part of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct CodeLocation {
     /// The file.
     pub file: FileId,
     /// The part. `None` is the whole file.
@@ -43,14 +41,14 @@ pub struct Place {
     pub name: Option<String>,
 }
 
-impl Place {
+impl CodeLocation {
     /// A whole file.
-    pub fn whole(file: FileId) -> Place {
-        Place { file, lines: None, name: None }
+    pub fn whole(file: FileId) -> CodeLocation {
+        CodeLocation { file, lines: None, name: None }
     }
 
-    pub(crate) fn of(file: FileId, symbol: &Symbol) -> Place {
-        Place { file, lines: Some(symbol.lines), name: Some(symbol.name.clone()) }
+    pub(crate) fn of(file: FileId, symbol: &Symbol) -> CodeLocation {
+        CodeLocation { file, lines: Some(symbol.lines), name: Some(symbol.name.clone()) }
     }
 }
 
@@ -155,7 +153,7 @@ impl View<'_> {
         let mut unread: Vec<_> = self.snapshot.files().iter().filter(|it| !it.outcome.is_read()).collect();
         if !unread.is_empty() {
             // Only the first few paths are shown, so put code first, and then files whose parser failed.
-            unread.sort_by_key(|it| (it.role != FileRole::Code, it.outcome != ExtractionOutcome::Failed));
+            unread.sort_by_key(|file| (file.role != FileRole::Code, file.outcome != ExtractionOutcome::Failed));
             let text = format!(
                 "{} not read: {}",
                 counted(unread.len(), "file"),
@@ -183,17 +181,17 @@ impl View<'_> {
         }
     }
 
-    /// The one place that `spec` names: a path, `PATH:FIRST-LAST`, `PATH:SYMBOL` or a symbol.
+    /// The one location that `spec` names: a path, `PATH:FIRST-LAST`, `PATH:SYMBOL` or a symbol.
     ///
     /// # Errors
-    /// [`Error::NoAnchor`] if it names nothing, or places in several files.
+    /// [`Error::NoAnchor`] if it names nothing, or locations in several files.
     pub fn anchor(&self, spec: &str) -> Result<Anchor, Error> {
-        let places = self.places(spec)?;
-        match places.first() {
-            Some(place) if places.iter().all(|it| it.file == place.file) => {
-                Ok(self.anchor_in(place, &self.text(place.file)?))
+        let locations = self.locations(spec)?;
+        match locations.first() {
+            Some(location) if locations.iter().all(|it| it.file == location.file) => {
+                Ok(self.anchor_in(location, &self.text(location.file)?))
             }
-            Some(_) => Err(Error::NoAnchor(self.ambiguity(spec, &places))),
+            Some(_) => Err(Error::NoAnchor(self.ambiguity(spec, &locations))),
             None => Err(Error::NoAnchor(self.unknown(spec))),
         }
     }
@@ -205,16 +203,16 @@ impl View<'_> {
         }
     }
 
-    pub(crate) fn ambiguity(&self, spec: &str, places: &[Place]) -> String {
-        let mut paths: Vec<&str> = places.iter().map(|it| self.path(it.file)).collect();
+    pub(crate) fn ambiguity(&self, spec: &str, locations: &[CodeLocation]) -> String {
+        let mut paths: Vec<&str> = locations.iter().map(|it| self.path(it.file)).collect();
         paths.dedup();
         format!("{spec} is in {}: {}", counted(paths.len(), "file"), some_of(paths))
     }
 
-    /// The anchor of a place. `text` is the text of its file.
-    pub fn anchor_in(&self, place: &Place, text: &str) -> Anchor {
-        let file = &self.snapshot.files()[place.file];
-        let lines = place.lines.unwrap_or_else(|| all_lines(text));
+    /// The anchor of a location. `text` is the text of its file.
+    pub fn anchor_in(&self, location: &CodeLocation, text: &str) -> Anchor {
+        let file = &self.snapshot.files()[location.file];
+        let lines = location.lines.unwrap_or_else(|| all_lines(text));
         // An unread file has no text, so hash its blob id instead. The digest must still change when the file does.
         let digest = if file.outcome.is_read() {
             digest_of(text, lines)
@@ -224,11 +222,11 @@ impl View<'_> {
         Anchor { commit: self.commit(), path: file.path.clone(), lines, digest }
     }
 
-    pub(crate) fn hit(&self, kind: HitKind, place: &Place, text: &str, reason: String) -> Hit {
+    pub(crate) fn hit(&self, kind: HitKind, location: &CodeLocation, text: &str, reason: String) -> Hit {
         Hit {
             kind,
-            anchor: self.anchor_in(place, text),
-            name: place.name.clone(),
+            anchor: self.anchor_in(location, text),
+            name: location.name.clone(),
             score: 0,
             reason,
             hops: None,
@@ -236,36 +234,36 @@ impl View<'_> {
         }
     }
 
-    /// Every place that `spec` can mean, sorted by file.
+    /// Every location that `spec` can mean, sorted by file.
     ///
     /// # Errors
     /// [`Error::Invalid`] for an empty or long `spec`, and for lines that the file lacks.
-    pub fn places(&self, spec: &str) -> Result<Vec<Place>, Error> {
+    pub fn locations(&self, spec: &str) -> Result<Vec<CodeLocation>, Error> {
         check_question(spec)?;
         let spec = spec.trim();
         let files = self.files_named(spec);
         // A revision such as `HEAD` is never looked up as a symbol.
         if !files.is_empty() || crate::git::is_head(spec) {
-            return Ok(files.into_iter().map(Place::whole).collect());
+            return Ok(files.into_iter().map(CodeLocation::whole).collect());
         }
         let in_file = spec.split_once(':').map(|(path, part)| (self.files_named(path), part.trim_start_matches(':')));
         let (files, part) = match in_file.filter(|(files, _)| !files.is_empty()) {
             Some(named) => named,
             None => (self.snapshot.definitions(words::identifiers(spec).last().unwrap_or_default())?, spec),
         };
-        let mut places = Vec::new();
+        let mut locations = Vec::new();
         for file in files {
             match parse_lines(part) {
-                Some(lines) => places.push(self.lines_in(file, lines)?),
-                None => places.extend(self.symbols_in(file, part)?),
+                Some(lines) => locations.push(self.lines_in(file, lines)?),
+                None => locations.extend(self.symbols_in(file, part)?),
             }
         }
         // Symbols match in any letter case. If some of them have exactly the requested spelling, keep only those.
-        let is_exact = |it: &Place| it.name.as_deref().is_some_and(|name| part.ends_with(name));
-        if places.iter().any(is_exact) {
-            places.retain(is_exact);
+        let is_exact = |location: &CodeLocation| location.name.as_deref().is_some_and(|name| part.ends_with(name));
+        if locations.iter().any(is_exact) {
+            locations.retain(is_exact);
         }
-        Ok(self.narrowed(places, part))
+        Ok(self.narrow_to_outer_name(locations, part))
     }
 
     /// The file with this path, or else those whose paths end with it, in any letter case.
@@ -287,10 +285,10 @@ impl View<'_> {
                 end.eq_ignore_ascii_case(&path) && (start.is_empty() || start.ends_with('/'))
             })
         };
-        (0..self.snapshot.files().len()).filter(|it| is_path && ends_with_path(self.path(*it))).collect()
+        (0..self.snapshot.files().len()).filter(|file| is_path && ends_with_path(self.path(*file))).collect()
     }
 
-    fn lines_in(&self, file: FileId, lines: Lines) -> Result<Place, Error> {
+    fn lines_in(&self, file: FileId, lines: Lines) -> Result<CodeLocation, Error> {
         let last = all_lines(&self.text(file)?).last;
         if lines.first == 0 || lines.first > lines.last.min(last) {
             return Err(Error::Invalid(format!(
@@ -300,11 +298,11 @@ impl View<'_> {
                 lines.last
             )));
         }
-        Ok(Place { file, lines: Some(Lines { last: lines.last.min(last), ..lines }), name: None })
+        Ok(CodeLocation { file, lines: Some(Lines { last: lines.last.min(last), ..lines }), name: None })
     }
 
     /// The symbols with this name. For `Outer.name`, those inside `Outer` if there are any.
-    fn symbols_in(&self, file: FileId, name: &str) -> Result<Vec<Place>, Error> {
+    fn symbols_in(&self, file: FileId, name: &str) -> Result<Vec<CodeLocation>, Error> {
         let symbols = self.snapshot.extraction(file)?.symbols;
         let parts: Vec<&str> = words::identifiers(name).collect();
         let whole = words::fold(name);
@@ -315,31 +313,30 @@ impl View<'_> {
         };
         let mut found: Vec<&Symbol> = symbols.iter().filter(has_name).collect();
         let outer = parts.iter().rev().nth(1);
-        let is_inside = |it: &&Symbol| {
-            symbols.iter().any(|other| Some(&other.name.as_str()) == outer && other.lines.contains(it.lines.first))
+        let is_inside = |symbol: &&Symbol| {
+            symbols.iter().any(|other| Some(&other.name.as_str()) == outer && other.lines.contains(symbol.lines.first))
         };
         if found.iter().any(is_inside) {
             found.retain(is_inside);
         }
-        Ok(found.into_iter().map(|it| Place::of(file, it)).collect())
+        Ok(found.into_iter().map(|it| CodeLocation::of(file, it)).collect())
     }
 
-    /// For `Outer::name`, keeps the places whose file defines `Outer` or is named after it. If there is no such place,
-    /// keeps all.
-    fn narrowed(&self, mut places: Vec<Place>, name: &str) -> Vec<Place> {
+    /// For `Outer::name`, keeps the locations whose file defines `Outer` or is named after it, if there are any.
+    fn narrow_to_outer_name(&self, mut locations: Vec<CodeLocation>, name: &str) -> Vec<CodeLocation> {
         let parts: Vec<&str> = words::identifiers(name).collect();
         let Some(outer) = parts.iter().rev().nth(1) else {
-            return places;
+            return locations;
         };
         let defining = self.snapshot.definitions(outer).unwrap_or_default();
-        let is_meant = |it: &Place| {
-            defining.contains(&it.file)
-                || words::identifiers(self.path(it.file)).any(|part| words::fold(part) == words::fold(outer))
+        let is_meant = |location: &CodeLocation| {
+            defining.contains(&location.file)
+                || words::identifiers(self.path(location.file)).any(|part| words::fold(part) == words::fold(outer))
         };
-        if places.iter().any(is_meant) {
-            places.retain(is_meant);
+        if locations.iter().any(is_meant) {
+            locations.retain(is_meant);
         }
-        places
+        locations
     }
 }
 

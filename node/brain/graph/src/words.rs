@@ -2,7 +2,7 @@
 //! so that a question's terms match those of the files.
 //!
 //! `readFiles` and `read_files` both give the stems `read` and `file`, and the stem of the compound `readfiles`.
-//! In *unspaced* text, such as Chinese, each pair of neighbouring letters is a term, so no dictionary is needed.
+//! In text without spaces, such as Chinese, each pair of neighbouring letters is a term, so no dictionary is needed.
 
 use rust_stemmers::{Algorithm, Stemmer};
 use rustc_hash::FxHashMap;
@@ -10,17 +10,17 @@ use rustc_hash::FxHashMap;
 /// Longer words are left out, because they are usually digests or encoded data.
 const WORD_BYTES_MAX: usize = 64;
 /// A `Splitter` clears its cache when it holds more words than this.
-const KNOWN_WORDS_MAX: usize = 200_000;
+const CACHED_WORDS_MAX: usize = 200_000;
 
 /// The words of a text, with their underscores and their letter case.
 pub fn identifiers(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|it: char| !(it.is_alphanumeric() || it == '_' || is_thai_mark(it)))
+    text.split(|letter: char| !(letter.is_alphanumeric() || letter == '_' || is_thai_mark(letter)))
         .flat_map(pieces)
         .filter(|it| it.len() <= WORD_BYTES_MAX)
 }
 
-/// Cuts a long unspaced sentence into pieces of at most `WORD_BYTES_MAX` bytes, so that it is not dropped as one long
-/// word. The pieces overlap by one letter, so that no pair of letters is lost. A short word stays in one piece.
+/// Cuts a long sentence without spaces into pieces of at most `WORD_BYTES_MAX` bytes, so that it is not dropped as one
+/// long word. The pieces overlap by one letter, so that no pair of letters is lost. A short word stays in one piece.
 fn pieces(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let piece = match rest.len() {
@@ -36,7 +36,7 @@ fn pieces(mut rest: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Splits a word wherever unspaced text begins or ends, for example around an English name in a Chinese sentence.
+/// Splits a word wherever text without spaces begins or ends, as around an English name in a Chinese sentence.
 pub(crate) fn runs(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let starts_unspaced = is_unspaced(rest.chars().next()?);
@@ -63,7 +63,8 @@ pub fn fold(name: &str) -> String {
 
 /// Quotes a word for a shell, unless it has only harmless characters.
 pub fn quoted(word: &str) -> String {
-    let is_plain = !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "-_./:@+=,".contains(it));
+    let is_plain =
+        !word.is_empty() && word.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_./:@+=,".contains(letter));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
@@ -107,7 +108,7 @@ fn is_thai_mark(letter: char) -> bool {
 }
 
 fn split(word: &str) -> Vec<String> {
-    runs(word).flat_map(|it| if it.starts_with(is_unspaced) { pairs(it) } else { stems(it) }).collect()
+    runs(word).flat_map(|run| if run.starts_with(is_unspaced) { pairs(run) } else { stems(run) }).collect()
 }
 
 /// Each pair of neighbouring letters. If there is only one letter, that letter is the term.
@@ -121,7 +122,7 @@ fn stems(word: &str) -> Vec<String> {
     let stemmer = Stemmer::create(Algorithm::English);
     let parts = parts(word);
     let words = parts.iter().filter(|it| it.len() > 1);
-    let mut terms: Vec<String> = words.map(|it| stemmer.stem(&it.to_lowercase()).into_owned()).collect();
+    let mut terms: Vec<String> = words.map(|word| stemmer.stem(&word.to_lowercase()).into_owned()).collect();
     if parts.len() > 1 {
         terms.push(stemmer.stem(&fold(word)).into_owned());
     }
@@ -131,7 +132,7 @@ fn stems(word: &str) -> Vec<String> {
 /// Counts terms. It remembers how it has split each word, because stemming is slow.
 #[derive(Default)]
 pub(crate) struct Splitter {
-    known: FxHashMap<String, Vec<String>>,
+    terms_by_word: FxHashMap<String, Vec<String>>,
 }
 
 impl Splitter {
@@ -139,17 +140,17 @@ impl Splitter {
     pub(crate) fn count<'a>(&mut self, words: impl Iterator<Item = &'a str>) -> Vec<(&str, u32)> {
         let mut distinct = FxHashMap::<&str, u32>::default();
         words.for_each(|word| *distinct.entry(word).or_default() += 1);
-        if self.known.len() > KNOWN_WORDS_MAX {
-            self.known.clear();
+        if self.terms_by_word.len() > CACHED_WORDS_MAX {
+            self.terms_by_word.clear();
         }
         for word in distinct.keys() {
-            if !self.known.contains_key(*word) {
-                self.known.insert((*word).to_owned(), split(word));
+            if !self.terms_by_word.contains_key(*word) {
+                self.terms_by_word.insert((*word).to_owned(), split(word));
             }
         }
         let mut counts = FxHashMap::<&str, u32>::default();
         for (word, count) in distinct {
-            for term in self.known.get(word).into_iter().flatten() {
+            for term in self.terms_by_word.get(word).into_iter().flatten() {
                 *counts.entry(term).or_default() += count;
             }
         }

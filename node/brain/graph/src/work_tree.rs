@@ -20,12 +20,12 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use digest_io::IoWrapper;
-use redlatch_brain_model::{BrainAnswer, FILE_BYTES_MAX, HitKind, Limit, LimitKind, Request, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, FILE_BYTES_MAX, HitKind, Limit, LimitKind, Request};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
 use crate::error::Error;
-use crate::git::{Blob, ObjectId, WorkTreeCommit, IndexedRepository, output_of, path_text};
+use crate::git::{Blob, IndexedRepository, ObjectId, WorkTreeCommit, output_of, path_text};
 use crate::view::{counted, some_of};
 
 /// The word that stands for the work tree in a range of commits, as in `HEAD..WORKTREE`.
@@ -48,33 +48,33 @@ const AUTHOR: &str = "brain <brain@redlatch.invalid> 4000000000 +0000";
 /// The files of a clone as they are now.
 pub struct WorkTree {
     repository: IndexedRepository,
-    /// A message that says which changes could not be read, and why. `None` if all were read.
-    gap: Option<String>,
+    /// Which changes could not be read, and why. `None` if all were read.
+    unread_warning: Option<String>,
     /// The paths with an unresolved merge conflict.
     conflicts: Vec<String>,
 }
 
 impl WorkTree {
     /// Reads the work tree, without the untracked files in the brain's `own_folder`. A bare repository has no changes.
-    /// If reading fails, the result has the files of `HEAD`, and [`WorkTree::qualify`] adds a warning to each answer.
+    /// If reading fails, the result has the files of `HEAD`, and [`WorkTree::add_warnings`] reports that.
     pub fn read(clone: &IndexedRepository, own_folder: &Path) -> WorkTree {
-        let mut tree = WorkTree { repository: clone.reopen(), gap: None, conflicts: Vec::new() };
+        let mut tree = WorkTree { repository: clone.reopen(), unread_warning: None, conflicts: Vec::new() };
         if let Some(top) = clone.work_tree()
             && let Err(error) = tree.add_changes(clone, top, own_folder)
         {
-            tree.gap = Some(format!("uncommitted changes are not read: {error}"));
+            tree.unread_warning = Some(format!("uncommitted changes are not read: {error}"));
         }
         tree
     }
 
     fn add_changes(&mut self, clone: &IndexedRepository, top: &Path, own_folder: &Path) -> Result<(), Error> {
-        let scanner = Scanner { clone, top, no_filters: no_filters(clone)? };
+        let scanner = WorkTreeScanner { clone, top, no_filters: no_filters(clone)? };
         let mut status = scanner.status()?;
         status.files.extend(scanner.unchecked_files()?);
         if let Ok(own) = own_folder.canonicalize() {
-            status.untracked.retain(|it| !scanner.file(it).starts_with(&own));
+            status.untracked.retain(|path| !scanner.file(path).starts_with(&own));
         }
-        self.gap = scanner.admit_untracked(&mut status);
+        self.unread_warning = scanner.admit_untracked(&mut status);
         if !status.entries.is_empty() || !status.files.is_empty() {
             self.repository.work_tree_commit = Some(scanner.commit(&status)?).filter(|it| !it.paths.is_empty());
         }
@@ -98,43 +98,46 @@ impl WorkTree {
 
     /// Whether the files may differ from `HEAD`.
     pub fn is_dirty(&self) -> bool {
-        self.gap.is_some() || !self.paths().is_empty()
+        self.unread_warning.is_some() || !self.paths().is_empty()
     }
 
     /// Rewrites `OLD..WORKTREE` as `OLD..`, which ends at the snapshot of [`WorkTree::commit`]. If the branch has no
     /// commit yet, `HEAD..WORKTREE` becomes `..`, so that every file counts as added.
     pub fn change(&self, target: &str) -> String {
         match target.trim().trim_end_matches(WORK_TREE) {
-            "HEAD.." if self.repository.work_tree_commit.as_ref().is_some_and(|it| it.base.is_none()) => "..".to_owned(),
+            "HEAD.." if self.repository.work_tree_commit.as_ref().is_some_and(|it| it.base.is_none()) => {
+                "..".to_owned()
+            }
             range => range.to_owned(),
         }
     }
 
     /// Adds warnings to an answer about this work tree: open conflicts, a target with uncommitted changes, and changes
     /// that could not be read. Unread changes also lower the verdict.
-    pub fn qualify(&self, request: &Request, answer: &mut BrainAnswer) {
+    pub fn add_warnings(&self, request: &Request, answer: &mut BrainAnswer) {
         if !self.conflicts.is_empty() {
             let text = format!("a merge conflict is open in {}", some_of(self.conflicts.iter().map(String::as_str)));
             answer.limits.push(Limit { kind: LimitKind::UnreadFiles, text });
         }
         if let Request::Impact(impact) = request {
             let mut targets = answer.hits.iter().filter(|it| it.kind == HitKind::Target);
-            if crate::commits_of(&impact.target).is_none() && targets.any(|it| self.paths().contains(&it.anchor.path)) {
+            if crate::commits_of(&impact.target).is_none() && targets.any(|hit| self.paths().contains(&hit.anchor.path))
+            {
                 let text = format!("the target has changed: only `impact HEAD..{WORK_TREE}` follows what was removed");
                 answer.limits.push(Limit { kind: LimitKind::NamesOnly, text });
             } else if answer.hits.is_empty() && answer.verdict == Confidence::Verify {
                 answer.reason = "no file of the work tree differs".to_owned();
             }
         }
-        if let Some(gap) = &self.gap {
-            doubt(request, answer, gap.clone());
+        if let Some(unread_warning) = &self.unread_warning {
+            warn_of_unseen_files(request, answer, unread_warning.clone());
         }
     }
 }
 
 /// Lowers the verdict of an answer for which the brain has not seen all of the caller's files, and adds `text` as a
 /// warning.
-pub fn doubt(request: &Request, answer: &mut BrainAnswer, text: String) {
+pub fn warn_of_unseen_files(request: &Request, answer: &mut BrainAnswer, text: String) {
     match (request, answer.verdict) {
         (Request::Impact(_) | Request::Prove(_), Confidence::Act | Confidence::Verify) => {
             answer.verdict = Confidence::Abstain;
@@ -161,7 +164,7 @@ fn no_filters(clone: &IndexedRepository) -> Result<Vec<OsString>, Error> {
 
 /// What may differ from `HEAD`.
 #[derive(Default)]
-struct Status {
+struct WorkTreeStatus {
     /// Staged and deleted files, as the input of `update-index --index-info`.
     entries: Vec<u8>,
     /// The files to read from the disk.
@@ -180,13 +183,13 @@ fn entry(mode: &[u8], blob: &[u8], path: &[u8]) -> Vec<u8> {
 }
 
 /// Runs git on a work tree.
-struct Scanner<'a> {
+struct WorkTreeScanner<'a> {
     clone: &'a IndexedRepository,
     top: &'a Path,
     no_filters: Vec<OsString>,
 }
 
-impl Scanner<'_> {
+impl WorkTreeScanner<'_> {
     fn file(&self, path: &[u8]) -> PathBuf {
         self.top.join(OsStr::from_bytes(path))
     }
@@ -204,10 +207,10 @@ impl Scanner<'_> {
         output_of(git, arguments, input)
     }
 
-    fn status(&self) -> Result<Status, Error> {
+    fn status(&self) -> Result<WorkTreeStatus, Error> {
         // Ignore edits inside submodules, because looking for them would run the submodule's own filters.
         let arguments = ["status", "--porcelain=v2", "-z", "-uall", "--no-renames", "--ignore-submodules=dirty"];
-        let mut status = Status::default();
+        let mut status = WorkTreeStatus::default();
         for record in self.run(None, &arguments, &[])?.split(|it| *it == 0) {
             // changed:   1 XY submodule mode-HEAD mode-index mode-file blob-HEAD blob-index path
             // unmerged:  u XY submodule mode-1 mode-2 mode-3 mode-file blob-1 blob-2 blob-3 path
@@ -275,7 +278,7 @@ impl Scanner<'_> {
 
     /// Adds the untracked files to `status.files`, except for the top-level folders that exceed the limits. Returns a
     /// message about the files that are left out, or `None` if there are none.
-    fn admit_untracked(&self, status: &mut Status) -> Option<String> {
+    fn admit_untracked(&self, status: &mut WorkTreeStatus) -> Option<String> {
         let mut folders = BTreeMap::<String, Vec<Vec<u8>>>::new();
         for path in status.untracked.drain(..) {
             let end = path.iter().position(|it| *it == b'/');
@@ -283,7 +286,7 @@ impl Scanner<'_> {
         }
         // `append` empties an admitted folder, so only the folders that are left out remain.
         folders.retain(|_, paths| {
-            let sizes = paths.iter().filter_map(|it| self.file(it).symlink_metadata().ok()).map(|it| it.len());
+            let sizes = paths.iter().filter_map(|path| self.file(path).symlink_metadata().ok()).map(|it| it.len());
             if paths.len() <= UNTRACKED_FILES_MAX
                 && sizes.filter(|it| *it <= FILE_BYTES_MAX).sum::<u64>() <= UNTRACKED_BYTES_MAX
             {
@@ -300,7 +303,7 @@ impl Scanner<'_> {
     /// is binary, so that the snapshot lists the file as not read.
     fn placeholder(&self, path: &[u8]) -> Option<String> {
         let file = self.file(path);
-        let found = file.symlink_metadata().ok().filter(|it| !it.is_symlink() && !it.is_dir())?;
+        let found = file.symlink_metadata().ok().filter(|metadata| !metadata.is_symlink() && !metadata.is_dir())?;
         let is_readable = found.is_file() && found.len() <= FILE_BYTES_MAX && fs::File::open(file).is_ok();
         (!is_readable).then(|| format!("{}{} {}", "\0".repeat(64), found.len(), found.mtime()))
     }
@@ -316,7 +319,7 @@ impl Scanner<'_> {
 
     /// Builds the temporary commit: loads `HEAD` into a temporary index, applies the changes in `status`, and commits
     /// it.
-    fn commit(&self, status: &Status) -> Result<WorkTreeCommit, Error> {
+    fn commit(&self, status: &WorkTreeStatus) -> Result<WorkTreeCommit, Error> {
         let folder = self.temporary_folder().map_err(Error::io("create a temporary folder"))?;
         let run = |arguments: &[&str], input: &[u8]| self.run(Some(folder.path()), arguments, input);
         let create = |arguments: &[&str], input: &str| {
@@ -332,7 +335,11 @@ impl Scanner<'_> {
         let mut entries = status.entries.clone();
         let mut files = Vec::new();
         for path in &status.files {
-            match self.placeholder(path).map(|it| create(&["hash-object", "-w", "--stdin"], &it)).transpose()? {
+            match self
+                .placeholder(path)
+                .map(|content| create(&["hash-object", "-w", "--stdin"], &content))
+                .transpose()?
+            {
                 Some(blob) => entries.extend(entry(b"100644", blob.to_string().as_bytes(), path)),
                 None => files.extend(path.iter().chain(b"\0")),
             }

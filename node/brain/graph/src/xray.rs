@@ -1,7 +1,5 @@
-//! X-RAY, the brain's report on blocks. Blocks are the named parts of a repository that have checks of their own.
-//!
-//! It suggests new blocks for source files that are in no block, which are called *unowned*. It also lists the *drift*
-//! of the ratified blocks: the places where the code differs from a block's definition. It never changes a block.
+//! The answer of `redlatch brain blocks`. It suggests new blocks for the source files that are in no block, and lists
+//! the drift of the ratified blocks. It never changes a block.
 
 mod suggest;
 #[cfg(test)]
@@ -10,8 +8,8 @@ mod uses;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_brain_model::report::{Blocks, Drift, DriftKind, BlockReport};
-use redlatch_brain_model::{BrainAnswer, Block, Limit, LimitKind, Confidence};
+use redlatch_brain_model::report::{BlockReport, Blocks, Drift, DriftKind};
+use redlatch_brain_model::{Block, BrainAnswer, Confidence, Limit, LimitKind};
 
 use crate::error::Error;
 use crate::ingest::history;
@@ -24,7 +22,7 @@ pub(crate) use uses::crate_name;
 type Covers<'a> = &'a dyn Fn(&Block, &str) -> bool;
 
 /// A ratified block with its files.
-struct Members<'a> {
+struct BlockFiles<'a> {
     block: &'a Block,
     files: BTreeSet<FileId>,
     /// The files outside the block that its code uses. Each maps to one file of the block that uses it.
@@ -38,7 +36,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`Error::Invalid`] for a request over a limit, and [`Error::Corrupt`] for a damaged snapshot.
-    pub fn xray(
+    pub fn block_report(
         &self,
         request: &Blocks,
         ratified: &[Block],
@@ -47,21 +45,26 @@ impl View<'_> {
         let limit = bounded("limit", request.limit, 20, 1_000)?;
         let files = self.snapshot.files();
         let uses = uses::all(*self)?;
-        let members = |block| {
+        let with_files = |block| {
             let block_files: BTreeSet<FileId> = (0..files.len()).filter(|it| covers(block, self.path(*it))).collect();
             let users = block_files.iter().rev().filter(|it| files[**it].role == FileRole::Code);
             let used = users.flat_map(|user| uses[*user].iter().map(|file| (*file, *user)));
-            Members { block, used: used.filter(|(file, _)| !block_files.contains(file)).collect(), files: block_files }
+            BlockFiles {
+                block,
+                used: used.filter(|(file, _)| !block_files.contains(file)).collect(),
+                files: block_files,
+            }
         };
-        let blocks: Vec<Members<'_>> = ratified.iter().map(members).collect();
-        let is_unowned = |file: &FileId| {
-            matches!(files[*file].role, FileRole::Code | FileRole::Test) && blocks.iter().all(|it| !it.files.contains(file))
+        let blocks: Vec<BlockFiles<'_>> = ratified.iter().map(with_files).collect();
+        let is_outside_blocks = |file: &FileId| {
+            matches!(files[*file].role, FileRole::Code | FileRole::Test)
+                && blocks.iter().all(|it| !it.files.contains(file))
         };
-        let unowned: Vec<FileId> = (0..files.len()).filter(is_unowned).collect();
-        let mut suggestions = suggest::suggestions(*self, &unowned, &uses, ratified);
+        let outside_blocks: Vec<FileId> = (0..files.len()).filter(is_outside_blocks).collect();
+        let mut suggestions = suggest::suggestions(*self, &outside_blocks, &uses, ratified);
 
-        let mut answer =
-            self.answer(Confidence::Verify, "references match by name and import, and only a decision ratifies a block");
+        let mut answer = self
+            .answer(Confidence::Verify, "references match by name and import, and only a decision ratifies a block");
         let mut left_out = suggestions.len().saturating_sub(limit);
         suggestions.truncate(limit);
         let mut drift = Vec::new();
@@ -69,8 +72,8 @@ impl View<'_> {
             for drift_of_one_kind in [
                 self.moved_members(&blocks, covers)?,
                 self.empty_paths(&blocks, covers),
-                self.unowned(&unowned),
-                self.undeclared(&blocks),
+                self.folders_outside_blocks(&outside_blocks),
+                self.undeclared_dependencies(&blocks),
             ] {
                 left_out += drift_of_one_kind.len().saturating_sub(limit);
                 drift.extend(drift_of_one_kind.into_iter().take(limit));
@@ -87,15 +90,16 @@ impl View<'_> {
 
     /// Reports each file that has moved out of a block, if that block still uses the file, or if the file is in no
     /// block.
-    fn moved_members(&self, blocks: &[Members<'_>], covers: Covers<'_>) -> Result<Vec<Drift>, Error> {
+    fn moved_members(&self, blocks: &[BlockFiles<'_>], covers: Covers<'_>) -> Result<Vec<Drift>, Error> {
         let mut drift = Vec::new();
         let mut seen = BTreeSet::new();
         for (old, new) in history::moves(&history::stored(self.snapshot)?) {
             let Some(file) = self.snapshot.find(&new) else {
                 continue;
             };
-            for Members { block, used, .. } in
-                blocks.iter().filter(|it| !it.files.contains(&file) && covers(it.block, &old))
+            for BlockFiles { block, used, .. } in blocks
+                .iter()
+                .filter(|block_files| !block_files.files.contains(&file) && covers(block_files.block, &old))
             {
                 let is_drift = used.contains_key(&file) || blocks.iter().all(|it| !it.files.contains(&file));
                 if is_drift && seen.insert((&block.name, file)) {
@@ -113,12 +117,12 @@ impl View<'_> {
     }
 
     /// Reports each path in a block's definition that matches no file.
-    fn empty_paths(&self, blocks: &[Members<'_>], covers: Covers<'_>) -> Vec<Drift> {
+    fn empty_paths(&self, blocks: &[BlockFiles<'_>], covers: Covers<'_>) -> Vec<Drift> {
         let mut drift = Vec::new();
-        for Members { block, files, .. } in blocks {
+        for BlockFiles { block, files, .. } in blocks {
             for path in &block.paths {
                 let single_path_block = Block { name: block.name.clone(), paths: vec![path.clone()] };
-                if !files.iter().any(|it| covers(&single_path_block, self.path(*it))) {
+                if !files.iter().any(|file| covers(&single_path_block, self.path(*file))) {
                     let reason = "the snapshot has no such file".to_owned();
                     drift.push(Drift {
                         kind: DriftKind::EmptyPath,
@@ -134,7 +138,7 @@ impl View<'_> {
 
     /// Reports the source files that are in no block, with one entry for each folder. The folder with the most is
     /// first.
-    fn unowned(&self, files: &[FileId]) -> Vec<Drift> {
+    fn folders_outside_blocks(&self, files: &[FileId]) -> Vec<Drift> {
         let mut folders = BTreeMap::<&str, Vec<&str>>::new();
         for path in files.iter().map(|it| self.path(*it)) {
             folders.entry(kinds::folder(path)).or_default().push(kinds::file_name(path));
@@ -152,9 +156,9 @@ impl View<'_> {
 
     /// Reports each block that uses files of another block without covering them. A change to such a file does not run
     /// the checks of the block that uses it. A block declares the dependency by covering the file too.
-    fn undeclared(&self, blocks: &[Members<'_>]) -> Vec<Drift> {
+    fn undeclared_dependencies(&self, blocks: &[BlockFiles<'_>]) -> Vec<Drift> {
         let mut drift = Vec::new();
-        for Members { block, used, .. } in blocks {
+        for BlockFiles { block, used, .. } in blocks {
             for other in blocks {
                 let mut shared = used.iter().filter(|&(file, _)| other.files.contains(file));
                 let Some((file, user)) = shared.next() else {

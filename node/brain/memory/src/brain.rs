@@ -1,6 +1,6 @@
 //! The entry point for requests to the brain: `Brain::answer` passes each request to its handler.
 //!
-//! An answer can draw on the snapshot of the code, on the stored *records* (such as notes and locks), and on what the
+//! An answer can draw on the snapshot of the code, on the stored records (such as notes and locks), and on what the
 //! journal says about blocks and missions. A request changes the store or the repository only if [`is_write`] says so.
 
 mod advice;
@@ -17,13 +17,13 @@ use std::collections::BTreeMap;
 use redlatch_brain_graph::{PermittedPaths, View};
 use redlatch_brain_model::garden::Garden;
 use redlatch_brain_model::job::Jobs;
-use redlatch_brain_model::{BrainAnswer, Block, Request};
+use redlatch_brain_model::{Block, BrainAnswer, Request};
 use redlatch_types::records::{Text, path_matcher};
 
 use crate::error::Error;
-use crate::marks::Marks;
-use crate::organism::{Caller, Mission, Organism};
-use crate::store::Store;
+use crate::marks::ProofMarks;
+use crate::organism::{BrainCaller, BrainMission, OrganismFacts};
+use crate::store::RecordStore;
 
 /// One repository at one snapshot, with its records.
 #[derive(Clone, Copy)]
@@ -35,23 +35,23 @@ pub struct Brain<'a> {
     /// The served paths.
     pub paths: &'a PermittedPaths,
     /// The records of this repository.
-    pub store: &'a Store,
+    pub store: &'a RecordStore,
     /// The store that all repositories share. It has the promotions, which share a note beyond its repository, and the
     /// rejections. It may be the same store as `store`.
-    pub shared: &'a Store,
+    pub shared: &'a RecordStore,
     /// The unused proof marks.
-    pub marks: &'a Marks,
+    pub marks: &'a ProofMarks,
     /// What the journal says.
-    pub organism: &'a Organism,
+    pub organism: &'a OrganismFacts,
 }
 
-/// One request that is being answered.
+/// Answers one request of one caller.
 #[derive(Clone, Copy)]
-struct Call<'a> {
+struct RequestHandler<'a> {
     brain: Brain<'a>,
-    caller: &'a Caller,
+    caller: &'a BrainCaller,
     /// The mission in which the caller works, if any.
-    mission: Option<&'a Mission>,
+    mission: Option<&'a BrainMission>,
     now_ms: u64,
 }
 
@@ -61,7 +61,7 @@ pub fn is_write(request: &Request) -> bool {
 }
 
 /// Returns a function that tells whether a path belongs to `block`. It matches paths in the same way as the journal.
-fn members(block: &Block) -> impl Fn(&str) -> bool + use<> {
+fn block_matcher(block: &Block) -> impl Fn(&str) -> bool + use<> {
     let paths: Vec<Text> = block.paths.iter().filter_map(|it| Text::new(it).ok()).collect();
     path_matcher(&paths)
 }
@@ -71,31 +71,31 @@ impl Brain<'_> {
     ///
     /// # Errors
     /// If the request is not valid or not allowed, or if git, the snapshot or the store fails.
-    pub fn answer(&self, request: &Request, caller: &Caller, now_ms: u64) -> Result<BrainAnswer, Error> {
-        let call = Call { brain: *self, caller, mission: self.organism.mission_of(caller)?, now_ms };
+    pub fn answer(&self, request: &Request, caller: &BrainCaller, now_ms: u64) -> Result<BrainAnswer, Error> {
+        let handler = RequestHandler { brain: *self, caller, mission: self.organism.mission_of(caller)?, now_ms };
         match request {
-            Request::Seek(it) => call.seek(it),
-            Request::Impact(it) => call.impact(it),
-            Request::Context(it) => call.context(it),
-            Request::North(it) => call.north(it),
-            Request::Remember(it) => call.draft(it),
-            Request::Signed(it) => call.store(it),
-            Request::Recall(it) => call.recall(it),
+            Request::Seek(it) => handler.seek(it),
+            Request::Impact(it) => handler.impact(it),
+            Request::Context(it) => handler.context(it),
+            Request::North(it) => handler.north(it),
+            Request::Remember(it) => handler.draft(it),
+            Request::Signed(it) => handler.store(it),
+            Request::Recall(it) => handler.recall(it),
             Request::Garden(_) => self.garden(Garden::default(), now_ms),
-            Request::FreshNotes(it) => call.fresh_notes(it),
-            Request::Prove(it) => call.prove(it),
-            Request::Apply(it) => call.apply(it),
+            Request::FreshNotes(it) => handler.fresh_notes(it),
+            Request::Prove(it) => handler.prove(it),
+            Request::Apply(it) => handler.apply(it),
             Request::Jobs(_) => Err(Error::Invalid(Jobs::NEEDS_SERVICE.to_owned())),
             Request::Documents(it) => Ok(self.view.documents(it)?),
-            Request::Blocks(it) => {
+            Request::Blocks(options) => {
                 // `covers` is called for every file, so build the matcher for each list of paths only once.
                 let matchers = RefCell::new(BTreeMap::new());
                 let covers = |block: &Block, path: &str| {
                     let mut matchers = matchers.borrow_mut();
-                    let is_member = matchers.entry(block.paths.clone()).or_insert_with(|| members(block));
+                    let is_member = matchers.entry(block.paths.clone()).or_insert_with(|| block_matcher(block));
                     is_member(path)
                 };
-                Ok(self.view.xray(it, &self.organism.blocks, &covers)?)
+                Ok(self.view.block_report(options, &self.organism.blocks, &covers)?)
             }
         }
     }
@@ -106,7 +106,7 @@ impl Brain<'_> {
     }
 }
 
-impl Call<'_> {
+impl RequestHandler<'_> {
     fn mission_id(&self) -> Option<&String> {
         self.mission.map(|it| &it.id)
     }

@@ -1,5 +1,5 @@
-//! Saves the brain's snapshot (its index of a commit) as a *checkpoint*, from which the service loads it later. A crash
-//! leaves either the whole checkpoint or none of it, because a write takes these steps:
+//! Saves the brain's snapshot as a checkpoint, from which the service loads it later. A crash leaves either the whole
+//! checkpoint or none of it, because a write takes these steps:
 //!
 //! ```text
 //!   partial/{snapshot, manifest} ─ sync ─▶ rename to NUMBER ─ sync ─▶ replace CURRENT ─ sync ─▶ remove older ones
@@ -27,15 +27,15 @@ const MANIFEST: &str = "manifest";
 const SNAPSHOT: &str = "snapshot";
 
 #[derive(Serialize, Deserialize)]
-struct Manifest {
+struct CheckpointManifest {
     generation: u64,
     position: u64,
     snapshot: String,
 }
 
-/// A checkpoint whose digests are verified.
+/// A checkpoint whose files match their digests.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Checkpoint {
+pub struct VerifiedCheckpoint {
     /// The generation of its snapshot: a number that rises with each snapshot that the brain publishes.
     pub generation: u64,
     /// The journal's position when the ingest began.
@@ -59,27 +59,26 @@ impl Checkpoints {
         Checkpoints { folder: folder.to_owned() }
     }
 
-    /// The latest checkpoint, or the previous one if the latest is damaged. `None` means that the snapshot must be built
-    /// again.
+    /// The latest checkpoint, or the previous one if the latest is damaged. With `None` the snapshot must be rebuilt.
     ///
     /// # Errors
     /// [`FileError`] if `CURRENT` exists and cannot be read.
-    pub fn latest(&self) -> Result<Option<Checkpoint>, FileError> {
+    pub fn latest(&self) -> Result<Option<VerifiedCheckpoint>, FileError> {
         let current = file::read_if_exists(&self.folder.join(CURRENT))?.unwrap_or_default();
         Ok(String::from_utf8_lossy(&current).lines().find_map(|it| self.verified(it)))
     }
 
     /// The checkpoint that a line of `CURRENT` refers to. `None` if a file is unreadable or a digest does not match.
-    fn verified(&self, line: &str) -> Option<Checkpoint> {
+    fn verified(&self, line: &str) -> Option<VerifiedCheckpoint> {
         let (number, digest) = line.split_once(' ')?;
         let number: u64 = number.parse().ok()?;
         let folder = self.folder.join(number.to_string());
         let bytes = file::read_file(&folder.join(MANIFEST)).ok()?;
-        let manifest: Manifest = serde_json::from_slice(&bytes).ok()?;
+        let manifest: CheckpointManifest = serde_json::from_slice(&bytes).ok()?;
         let snapshot = folder.join(SNAPSHOT);
         let is_whole = Digest::of(&bytes).to_string() == digest
             && file::digest_file(&snapshot).ok()?.to_string() == manifest.snapshot;
-        is_whole.then(|| Checkpoint {
+        is_whole.then(|| VerifiedCheckpoint {
             generation: manifest.generation,
             position: manifest.position,
             snapshot,
@@ -93,7 +92,7 @@ impl Checkpoints {
     /// # Errors
     /// [`FileError`], for example on a full disk. The latest checkpoint is then the old or the new one.
     pub fn write(&self, snapshot: &[u8], generation: u64, position: u64) -> Result<(), FileError> {
-        let manifest = Manifest { generation, position, snapshot: Digest::of(snapshot).to_string() };
+        let manifest = CheckpointManifest { generation, position, snapshot: Digest::of(snapshot).to_string() };
         let manifest = serde_json::json!(manifest).to_string();
         let previous = self.latest()?;
         let number = previous.as_ref().map_or(1, |it| it.number + 1);

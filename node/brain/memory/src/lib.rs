@@ -1,11 +1,11 @@
 //! `redlatch-brain-memory`: notes, other authored records and proof marks, and the one place that answers a request.
 //!
 //! ```text
-//!   Request, Caller, time ─▶ Brain ─▶ Answer
-//!                              ├─ View       the snapshot
-//!                              ├─ Store      signed records: the repository's own, and the shared ones
-//!                              ├─ Marks      unused proof marks
-//!                              └─ Organism   blocks, missions, maintainers and keys
+//!   Request, BrainCaller, time ─▶ Brain ─▶ BrainAnswer
+//!                                   ├─ View            the snapshot
+//!                                   ├─ RecordStore     signed records: the repository's own, and the shared ones
+//!                                   ├─ ProofMarks      unused proof marks
+//!                                   └─ OrganismFacts   blocks, missions, maintainers and keys
 //! ```
 //!
 //! This crate must not link a parser, call a node, read a clock or move a ref.
@@ -28,10 +28,10 @@ mod quota;
 mod store;
 
 pub use brain::{Brain, is_write};
-pub use entry::{Sealed, plain_note, sign};
+pub use entry::{AuthoredRecord, plain_note, sign};
 pub use error::Error;
-pub use local::Local;
-pub use marks::Marks;
-pub use organism::{Caller, Mission, Organism};
+pub use local::LocalBrain;
+pub use marks::ProofMarks;
+pub use organism::{BrainCaller, BrainMission, OrganismFacts};
 pub use patch::{PATCH_BYTES_MAX, receive};
-pub use store::{BACKUP_BYTES_MAX, Store, Summary};
+pub use store::{BACKUP_BYTES_MAX, RecordStore, StoreSummary};

@@ -11,42 +11,42 @@ use redlatch_types::SigningKey;
 use crate::brain::Brain;
 use crate::entry::sign;
 use crate::error::Error;
-use crate::marks::Marks;
-use crate::organism::{Caller, Organism};
-use crate::patch::setting;
-use crate::store::{Store, lock};
+use crate::marks::ProofMarks;
+use crate::organism::{BrainCaller, OrganismFacts};
+use crate::patch::git_setting;
+use crate::store::{RecordStore, lock};
 
 /// The repository's name in a clone's records. Also the subject's name if no other name is known.
 const LOCAL: &str = "local";
 
 /// The records and marks of a clone. Several processes may use them at once.
-pub struct Local {
+pub struct LocalBrain {
     folder: PathBuf,
-    store: Store,
-    marks: Marks,
-    organism: Organism,
+    store: RecordStore,
+    marks: ProofMarks,
+    organism: OrganismFacts,
 }
 
-impl Local {
+impl LocalBrain {
     /// The brain in `folder`. Nothing is created before the first write.
-    pub fn new(folder: &Path) -> Local {
-        Local {
+    pub fn new(folder: &Path) -> LocalBrain {
+        LocalBrain {
             folder: folder.to_owned(),
-            store: Store::in_folder(&folder.join("records")),
-            marks: Marks::in_folder(folder),
-            organism: Organism::default(),
+            store: RecordStore::in_folder(&folder.join("records")),
+            marks: ProofMarks::in_folder(folder),
+            organism: OrganismFacts::default(),
         }
     }
 
     /// Adds the blocks and missions of an organism. Its keys and maintainers do not apply to a clone, so `is_founded`
     /// is turned off.
     #[must_use]
-    pub fn with_organism(self, organism: Organism) -> Local {
-        Local { organism: Organism { is_founded: false, ..organism }, ..self }
+    pub fn with_organism(self, organism: OrganismFacts) -> LocalBrain {
+        LocalBrain { organism: OrganismFacts { is_founded: false, ..organism }, ..self }
     }
 
     /// The records.
-    pub fn store(&self) -> &Store {
+    pub fn store(&self) -> &RecordStore {
         &self.store
     }
 
@@ -59,9 +59,10 @@ impl Local {
         now_ms: u64,
     ) -> Result<BrainAnswer, Error> {
         let has_author = matches!(request, Request::Remember(_) | Request::Prove(_) | Request::Apply(_));
-        let subject =
-            subject.map(str::to_owned).or_else(|| has_author.then(|| setting(view.repository, "user.name")).flatten());
-        let caller = Caller { subject: subject.unwrap_or_else(|| LOCAL.to_owned()), ..Caller::default() };
+        let subject = subject
+            .map(str::to_owned)
+            .or_else(|| has_author.then(|| git_setting(view.repository, "user.name")).flatten());
+        let caller = BrainCaller { subject: subject.unwrap_or_else(|| LOCAL.to_owned()), ..BrainCaller::default() };
         let brain = Brain {
             view,
             name: LOCAL,

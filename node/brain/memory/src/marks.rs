@@ -16,21 +16,21 @@ const FILE: &str = "marks.json";
 
 /// The unused proof marks of one brain. The default keeps them in memory, so a restart voids them.
 #[derive(Debug, Default)]
-pub struct Marks {
+pub struct ProofMarks {
     /// The marks, if there is no `folder`.
-    held: Mutex<Vec<ProofMark>>,
+    in_memory: Mutex<Vec<ProofMark>>,
     folder: Option<PathBuf>,
 }
 
-impl Marks {
+impl ProofMarks {
     /// Keeps the marks in a file in `folder`. A clone needs this, because each command there is a new process.
-    pub fn in_folder(folder: &Path) -> Marks {
-        Marks { folder: Some(folder.to_owned()), ..Marks::default() }
+    pub fn in_folder(folder: &Path) -> ProofMarks {
+        ProofMarks { folder: Some(folder.to_owned()), ..ProofMarks::default() }
     }
 
     pub(crate) fn all(&self) -> Result<Vec<ProofMark>, Error> {
         let Some(folder) = &self.folder else {
-            return Ok(self.held.lock().unwrap_or_else(PoisonError::into_inner).clone());
+            return Ok(self.in_memory.lock().unwrap_or_else(PoisonError::into_inner).clone());
         };
         // A missing or damaged file is treated as an empty list.
         let bytes = file::read_if_exists(&folder.join(FILE))?;
@@ -39,11 +39,11 @@ impl Marks {
 
     /// Runs `work` with exclusive access to the marks. Its changes are kept only if it succeeds.
     pub(crate) fn change<R>(&self, work: impl FnOnce(&mut Vec<ProofMark>) -> Result<R, Error>) -> Result<R, Error> {
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut in_memory = self.in_memory.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(folder) = &self.folder else {
-            let mut marks = held.clone();
+            let mut marks = in_memory.clone();
             let result = work(&mut marks)?;
-            *held = marks;
+            *in_memory = marks;
             return Ok(result);
         };
         let _lock = lock(folder, "marks.lock")?;
@@ -54,18 +54,18 @@ impl Marks {
     }
 }
 
-/// Whether two marks are for the same agent and the same file. The brain keeps only the later of two such marks.
-pub(crate) fn is_same_slot(one: &ProofMark, other: &ProofMark) -> bool {
+/// The brain keeps only the later of two such marks.
+pub(crate) fn has_same_agent_and_path(one: &ProofMark, other: &ProofMark) -> bool {
     one.agent == other.agent && one.path == other.path
 }
 
-/// Returns the reason why `held` has no valid mark for a file, or `None` if it has one. The held mark is compared with
-/// `new`, the mark that `prove` would give for that file now.
-pub(crate) fn why_void(held: &[ProofMark], new: &ProofMark) -> Option<&'static str> {
-    let Some(mark) = held.iter().find(|it| is_same_slot(it, new)) else {
+/// Why `marks` has no valid mark for a file, or `None` if it has one. The stored mark is compared with `new`, the mark
+/// that `prove` would give for that file now.
+pub(crate) fn why_invalid(marks: &[ProofMark], new: &ProofMark) -> Option<&'static str> {
+    let Some(mark) = marks.iter().find(|it| has_same_agent_and_path(it, new)) else {
         return Some("you have no mark for it");
     };
-    // All marks last equally long, so the difference between their expiry times is the held mark's age.
+    // All marks last equally long, so the difference between their expiry times is the stored mark's age.
     let age = new.expires.checked_sub(mark.expires);
     let differences = [
         (mark.digest != new.digest, "the file has changed since your mark"),

@@ -1,6 +1,6 @@
-//! The folder in which the service keeps one store of records, and the *migration* that imports a backup into it when
-//! the service starts. Each version of the store is a numbered subfolder, and the file `CURRENT` has the number of the
-//! version in use. A migration builds the next version in these phases:
+//! The folder in which the service keeps one store of records, and the import of a backup into it when the service
+//! starts. Each version of the store is a numbered subfolder, and the file `CURRENT` has the number of the version in
+//! use. An import migrates to the next version in these phases:
 //!
 //! ```text
 //!   planned ─ copy store and backup into a new folder ─▶ copied ─ compare ─▶ verified ─ replace CURRENT ─▶ switched
@@ -23,7 +23,7 @@ use redlatch_types::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::{prune, remove_folder};
-use crate::{Error, Store};
+use crate::{Error, RecordStore};
 
 const CURRENT: &str = "CURRENT";
 const MIGRATION: &str = "MIGRATION";
@@ -45,10 +45,10 @@ pub enum MigrationError {
     NoStore(PathBuf),
     /// The store or the backup has changed since the plan was made.
     #[error("the records have changed since the migration was planned")]
-    Void,
+    PlanOutdated,
     /// The new store lacks a record, or has a record that its sources lack.
     #[error("the copy of the records differs from their source")]
-    Differs,
+    CopyDiffers,
 }
 
 impl ProcessError for MigrationError {
@@ -67,7 +67,7 @@ impl ProcessError for MigrationError {
             MigrationError::Store(error) => error.hint(),
             MigrationError::Records(error) => error.hint(),
             MigrationError::NoStore(_) => Some("move its folder away, and import the backup".to_owned()),
-            MigrationError::Void | MigrationError::Differs => {
+            MigrationError::PlanOutdated | MigrationError::CopyDiffers => {
                 Some("start again: the old store is unchanged".to_owned())
             }
         }
@@ -76,7 +76,7 @@ impl ProcessError for MigrationError {
 
 /// Identifies the inputs of a migration: the old store's records and the backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
+pub struct MigrationPlan {
     /// The number of the old store's folder.
     from: u64,
     records: u64,
@@ -86,7 +86,7 @@ pub struct Plan {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Phase {
+enum MigrationPhase {
     Planned,
     Copied,
     Verified,
@@ -95,9 +95,9 @@ enum Phase {
 
 /// The content of the file `MIGRATION`.
 #[derive(Serialize, Deserialize)]
-struct Progress {
-    plan: Plan,
-    phase: Phase,
+struct MigrationProgress {
+    plan: MigrationPlan,
+    phase: MigrationPhase,
     /// The number of records that only the backup has.
     added: u64,
 }
@@ -125,8 +125,8 @@ impl StoreFolder {
     }
 
     /// Opens the store with this number, and creates it if it does not exist.
-    fn store(&self, number: u64) -> Result<Store, MigrationError> {
-        Ok(Store::over(RedbStore::open(DataFolder::open(&self.path(number))?)?)?)
+    fn store(&self, number: u64) -> Result<RecordStore, MigrationError> {
+        Ok(RecordStore::over(RedbStore::open(DataFolder::open(&self.path(number))?)?)?)
     }
 
     /// Makes the store with this number the current one.
@@ -145,18 +145,18 @@ impl StoreFolder {
     ///
     /// # Errors
     /// [`MigrationError`] if the store is open already, missing or damaged.
-    pub fn open(&self) -> Result<Store, MigrationError> {
+    pub fn open(&self) -> Result<RecordStore, MigrationError> {
         self.store(self.current()?)
     }
 
     /// Plans to add the records of a backup.
-    pub fn plan(&self, backup: &[u8]) -> Result<Plan, MigrationError> {
+    pub fn plan(&self, backup: &[u8]) -> Result<MigrationPlan, MigrationError> {
         self.plan_for(&self.open()?, backup)
     }
 
-    fn plan_for(&self, old: &Store, backup: &[u8]) -> Result<Plan, MigrationError> {
+    fn plan_for(&self, old: &RecordStore, backup: &[u8]) -> Result<MigrationPlan, MigrationError> {
         let summary = old.summary()?;
-        Ok(Plan {
+        Ok(MigrationPlan {
             from: self.current()?,
             records: summary.records,
             records_digest: summary.digest,
@@ -165,27 +165,28 @@ impl StoreFolder {
     }
 
     /// Saves the migration's progress in the file `MIGRATION`.
-    fn record(&self, plan: &Plan, phase: Phase, added: u64) -> Result<(), FileError> {
-        let progress = serde_json::json!(Progress { plan: plan.clone(), phase, added });
+    fn save_progress(&self, plan: &MigrationPlan, phase: MigrationPhase, added: u64) -> Result<(), FileError> {
+        let progress = serde_json::json!(MigrationProgress { plan: plan.clone(), phase, added });
         file::replace_file(&self.path(MIGRATION), progress.to_string().as_bytes(), Access::Private)
     }
 
     /// If an interrupted run of this plan has finished the copy, returns how many records the backup added to it.
     /// `None` means that the copy must still be made.
-    fn copied_before(&self, plan: &Plan) -> Option<u64> {
-        let progress: Progress = serde_json::from_slice(&file::read_file(&self.path(MIGRATION)).ok()?).ok()?;
-        (progress.plan == *plan && matches!(progress.phase, Phase::Copied | Phase::Verified)).then_some(progress.added)
+    fn copied_before(&self, plan: &MigrationPlan) -> Option<u64> {
+        let progress: MigrationProgress = serde_json::from_slice(&file::read_file(&self.path(MIGRATION)).ok()?).ok()?;
+        (progress.plan == *plan && matches!(progress.phase, MigrationPhase::Copied | MigrationPhase::Verified))
+            .then_some(progress.added)
     }
 
-    /// Carries out a plan, or resumes it. Returns the number of added records.
+    /// Executes a plan, or resumes it. Returns the number of added records.
     ///
     /// # Errors
     /// [`MigrationError`]. The current store is then the old or the new one.
-    pub fn migrate(&self, plan: &Plan, backup: &[u8]) -> Result<u64, MigrationError> {
+    pub fn migrate(&self, plan: &MigrationPlan, backup: &[u8]) -> Result<u64, MigrationError> {
         let old = self.open()?;
         let to = plan.from + 1;
         if self.plan_for(&old, backup)? != *plan {
-            return Err(MigrationError::Void);
+            return Err(MigrationError::PlanOutdated);
         }
         let old_records = old.backup()?;
         let added = match self.copied_before(plan) {
@@ -197,32 +198,32 @@ impl StoreFolder {
         // none.
         let new = self.store(to)?;
         if new.summary()?.records != plan.records + added || new.restore(&old_records)? + new.restore(backup)? > 0 {
-            self.record(plan, Phase::Planned, 0)?;
-            return Err(MigrationError::Differs);
+            self.save_progress(plan, MigrationPhase::Planned, 0)?;
+            return Err(MigrationError::CopyDiffers);
         }
-        self.record(plan, Phase::Verified, added)?;
+        self.save_progress(plan, MigrationPhase::Verified, added)?;
         reach("brain.migration.switch");
         self.switch(to)?;
         reach("brain.migration.finish");
-        self.record(plan, Phase::Switched, added)?;
+        self.save_progress(plan, MigrationPhase::Switched, added)?;
         prune(self.0.path(), &[plan.from, to]);
         Ok(added)
     }
 
     /// Builds the new store from the old store's records and the backup. Returns how many records the backup has added.
-    fn copy(&self, plan: &Plan, old_records: &[u8], backup: &[u8]) -> Result<u64, MigrationError> {
+    fn copy(&self, plan: &MigrationPlan, old_records: &[u8], backup: &[u8]) -> Result<u64, MigrationError> {
         reach("brain.migration.plan");
-        self.record(plan, Phase::Planned, 0)?;
+        self.save_progress(plan, MigrationPhase::Planned, 0)?;
         reach("brain.migration.copy");
         remove_folder(&self.path(plan.from + 1))?;
         let new = self.store(plan.from + 1)?;
         new.restore(old_records)?;
         if new.summary()?.digest != plan.records_digest {
-            return Err(MigrationError::Differs);
+            return Err(MigrationError::CopyDiffers);
         }
         reach("brain.migration.add");
         let added = new.restore(backup)?;
-        self.record(plan, Phase::Copied, added)?;
+        self.save_progress(plan, MigrationPhase::Copied, added)?;
         Ok(added)
     }
 }

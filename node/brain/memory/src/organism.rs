@@ -11,14 +11,14 @@ use crate::error::Error;
 
 /// What the journal says about one repository. The default is a clone without an organism.
 #[derive(Clone, Default)]
-pub struct Organism {
+pub struct OrganismFacts {
     /// Whether the organism's maintainers and keys apply. If not, as in a clone, every caller is a maintainer and every
     /// key is accepted.
     pub is_founded: bool,
     /// The ratified blocks.
     pub blocks: Vec<Block>,
     /// The open missions, and the ended missions that have left notes for later ones. Oldest first.
-    pub missions: Vec<Mission>,
+    pub missions: Vec<BrainMission>,
     /// The subjects with extra rights over records. For example, their notes can be shared without a check by a second
     /// subject. These are the organism's persons.
     pub maintainers: BTreeSet<String>,
@@ -31,7 +31,7 @@ pub struct Organism {
 
 /// A mission.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Mission {
+pub struct BrainMission {
     /// Its id.
     pub id: String,
     /// The subjects that work in it.
@@ -46,7 +46,7 @@ pub struct Mission {
 
 /// The authenticated sender of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Caller {
+pub struct BrainCaller {
     /// The subject.
     pub subject: String,
     /// The mission that the caller works in. Default: the subject's latest open mission.
@@ -55,7 +55,7 @@ pub struct Caller {
     pub is_remote: bool,
 }
 
-impl Organism {
+impl OrganismFacts {
     pub(crate) fn is_maintainer(&self, subject: &str) -> bool {
         !self.is_founded || self.maintainers.contains(subject)
     }
@@ -65,14 +65,17 @@ impl Organism {
     }
 
     pub(crate) fn is_open(&self, mission: &str) -> bool {
-        self.missions.iter().any(|it| it.id == mission && it.ended_at.is_none())
+        self.missions.iter().any(|known| known.id == mission && known.ended_at.is_none())
     }
 
     /// The open mission that the caller has asked for, or else the caller's latest open mission. `None` if the caller
     /// works in no mission. Fails if the caller asks for a mission that it does not work in.
-    pub(crate) fn mission_of(&self, caller: &Caller) -> Result<Option<&Mission>, Error> {
-        let mut open =
-            self.missions.iter().rev().filter(|it| it.ended_at.is_none() && it.agents.contains(&caller.subject));
+    pub(crate) fn mission_of(&self, caller: &BrainCaller) -> Result<Option<&BrainMission>, Error> {
+        let mut open = self
+            .missions
+            .iter()
+            .rev()
+            .filter(|mission| mission.ended_at.is_none() && mission.agents.contains(&caller.subject));
         match &caller.mission {
             None => Ok(open.next()),
             Some(id) => {

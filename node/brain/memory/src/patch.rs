@@ -7,7 +7,7 @@ use std::io::{self, Seek, Write};
 use std::process::Command;
 
 use redlatch_base::file::{self, Access};
-use redlatch_brain_graph::{self as graph, ObjectId, PermittedPaths, IndexedRepository, path_text};
+use redlatch_brain_graph::{self as graph, IndexedRepository, ObjectId, PermittedPaths, path_text};
 use redlatch_brain_model::{BrainAnswer, Limit, LimitKind};
 
 use crate::error::{Error, at_most};
@@ -26,7 +26,7 @@ const SETTINGS: [&str; 5] = [
 ];
 
 /// A commit with a patch on top.
-pub(crate) struct Patched<'a> {
+pub(crate) struct PatchedTree<'a> {
     repository: &'a IndexedRepository,
     base: String,
     tree: String,
@@ -34,11 +34,17 @@ pub(crate) struct Patched<'a> {
 }
 
 /// A file that differs from the base.
-pub(crate) struct Difference {
+pub(crate) struct FileDifference {
     pub(crate) path: String,
     /// The id of the file's blob in the base. `None` if the patch adds the file.
     pub(crate) old: Option<String>,
     pub(crate) is_deleted: bool,
+}
+
+/// The id of a commit, and a git pack of its new objects.
+pub(crate) struct PackedCommit {
+    pub(crate) commit: String,
+    pub(crate) pack: Vec<u8>,
 }
 
 fn io_error(what: &'static str) -> impl Fn(io::Error) -> Error {
@@ -63,14 +69,14 @@ fn permitted(paths: &PermittedPaths, path: &[u8]) -> Result<String, Error> {
     Ok(path)
 }
 
-impl<'a> Patched<'a> {
+impl<'a> PatchedTree<'a> {
     /// Applies `patch` to `base`, if it names only permitted files.
     pub(crate) fn new(
         repository: &'a IndexedRepository,
         base: ObjectId,
         paths: &PermittedPaths,
         patch: &str,
-    ) -> Result<Patched<'a>, Error> {
+    ) -> Result<PatchedTree<'a>, Error> {
         at_most("bytes in the patch", patch.len(), PATCH_BYTES_MAX)?;
         let patch = patch.trim_start_matches('\u{feff}');
         let ending = if patch.ends_with('\n') { "" } else { "\n" };
@@ -81,7 +87,7 @@ impl<'a> Patched<'a> {
         // Through the file `alternates`, git reads the repository's objects, but writes only to the temporary folder.
         let objects = repository.common_dir().join("objects");
         file::create_file(&info.join("alternates"), objects.as_os_str().as_encoded_bytes(), Access::Private)?;
-        let mut patched = Patched { repository, base: base.to_string(), tree: String::new(), folder };
+        let mut patched = PatchedTree { repository, base: base.to_string(), tree: String::new(), folder };
         // Check the file names before applying the patch, because git's errors must reveal nothing about a file that is
         // not served. List the patch in both directions: only the reversed patch lists the sources of renames and
         // copies.
@@ -150,7 +156,7 @@ impl<'a> Patched<'a> {
     }
 
     /// The touched files. A rename is a deletion and an addition.
-    pub(crate) fn differences(&self, paths: &PermittedPaths) -> Result<Vec<Difference>, Error> {
+    pub(crate) fn differences(&self, paths: &PermittedPaths) -> Result<Vec<FileDifference>, Error> {
         let arguments = [
             "diff-tree",
             "-r",
@@ -165,11 +171,11 @@ impl<'a> Patched<'a> {
         let output = self.run(&arguments, "")?;
         let mut records = records(&output);
         let mut differences = Vec::new();
-        while let (Some(head), Some(path)) = (records.next(), records.next()) {
+        while let (Some(summary), Some(path)) = (records.next(), records.next()) {
             // `:OLD_MODE NEW_MODE OLD_BLOB NEW_BLOB STATUS`, where `A` is added and `D` is deleted.
-            let head = String::from_utf8_lossy(head);
-            let old = head.split(' ').nth(2).filter(|_| !head.ends_with('A')).map(str::to_owned);
-            differences.push(Difference { path: permitted(paths, path)?, old, is_deleted: head.ends_with('D') });
+            let summary = String::from_utf8_lossy(summary);
+            let old = summary.split(' ').nth(2).filter(|_| !summary.ends_with('A')).map(str::to_owned);
+            differences.push(FileDifference { path: permitted(paths, path)?, old, is_deleted: summary.ends_with('D') });
         }
         if differences.is_empty() {
             return Err(Error::Invalid("the patch changes nothing".to_owned()));
@@ -177,14 +183,8 @@ impl<'a> Patched<'a> {
         Ok(differences)
     }
 
-    /// Creates the commit. Returns its id, and a pack of its new objects.
-    pub(crate) fn commit(
-        &self,
-        message: &str,
-        name: &str,
-        email: &str,
-        seconds: u64,
-    ) -> Result<(String, Vec<u8>), Error> {
+    /// Creates the commit.
+    pub(crate) fn commit(&self, message: &str, name: &str, email: &str, seconds: u64) -> Result<PackedCommit, Error> {
         let mut git = self.git();
         for role in ["AUTHOR", "COMMITTER"] {
             git.env(format!("GIT_{role}_NAME"), name)
@@ -195,7 +195,7 @@ impl<'a> Patched<'a> {
         let commit = first_line(&self.run_with(git, &arguments, &format!("{message}\n"))?);
         let pack =
             self.run(&["pack-objects", "--quiet", "--revs", "--stdout"], &format!("{commit}\n^{}\n", self.base))?;
-        Ok((commit, pack))
+        Ok(PackedCommit { commit, pack })
     }
 }
 
@@ -222,7 +222,7 @@ pub fn receive(repository: &IndexedRepository, answer: &mut BrainAnswer) -> Resu
 }
 
 /// A value of git's configuration.
-pub(crate) fn setting(repository: &IndexedRepository, name: &str) -> Option<String> {
+pub(crate) fn git_setting(repository: &IndexedRepository, name: &str) -> Option<String> {
     let output = repository.run(&["config", "--get", name], &[]).ok()?;
     Some(first_line(&output)).filter(|it| !it.is_empty())
 }

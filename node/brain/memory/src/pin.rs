@@ -1,34 +1,31 @@
-//! Finds the code that a record is about again, after the repository has changed.
-//!
-//! An *anchor* is a place in one commit (a file, a symbol or a range of lines) with the digest of its content. Here
-//! a *pin* is an anchor as a record stores it, with the extra data needed to follow content that has moved. A pin
-//! is *fresh* while its content is unchanged. A *spec* is a place as a user types it, such as `PATH:SYMBOL`.
+//! Finds the code that a record is about again, after the repository has changed. A record stores each [`Anchor`] as a
+//! `PinnedAnchor`, with the extra data needed to follow content that has moved.
 
 use std::collections::BTreeMap;
 
-use redlatch_brain_graph::{FileId, Place, View, kinds, lines_of};
+use redlatch_brain_graph::{CodeLocation, FileId, View, kinds, lines_of};
 use redlatch_brain_model::{Anchor, Lines};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 
-/// The most other files in which a moved symbol is searched, and the most places in one file whose digest is computed.
+/// The most other files in which a moved symbol is searched, and the most digests that are computed in one file.
 const CANDIDATES_MAX: usize = 16;
 
 /// An anchor, with what is needed to find its content again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Pin {
+pub(crate) struct PinnedAnchor {
     pub(crate) anchor: Anchor,
     /// The id of the file's git blob, by which the file is found after a rename.
     blob: String,
-    extent: Extent,
+    extent: AnchorExtent,
 }
 
 /// Which part of its file a pin covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Extent {
+enum AnchorExtent {
     File,
     Symbol(String),
     /// A range of lines, with the sum of their hashes. With that sum, one pass over the file finds the lines if they
@@ -37,7 +34,7 @@ enum Extent {
 }
 
 /// The result of searching a snapshot for a pin's content.
-pub(crate) enum Found {
+pub(crate) enum AnchorState {
     /// The content is unchanged, and is at this anchor.
     Fresh(Anchor),
     /// The file exists, but the content was not found.
@@ -73,27 +70,27 @@ fn ranges_with_sum(text: &str, length: u32, sum: u32) -> Vec<Lines> {
     ranges.map(|(first, _)| Lines { first, last: first + length - 1 }).collect()
 }
 
-impl Pin {
-    /// Pins the one place that `spec` names.
-    pub(crate) fn new(view: &View<'_>, spec: &str) -> Result<Pin, Error> {
+impl PinnedAnchor {
+    /// Pins the one location that `spec` names.
+    pub(crate) fn new(view: &View<'_>, spec: &str) -> Result<PinnedAnchor, Error> {
         let anchor = view.anchor(spec)?;
-        let place = view.places(spec)?.swap_remove(0);
-        let extent = match (place.name, place.lines) {
-            (Some(name), _) => Extent::Symbol(name),
+        let location = view.locations(spec)?.swap_remove(0);
+        let extent = match (location.name, location.lines) {
+            (Some(name), _) => AnchorExtent::Symbol(name),
             (None, Some(lines)) => {
-                Extent::Lines(lines_of(&view.text(place.file)?, lines).map(hash).fold(0, u32::wrapping_add))
+                AnchorExtent::Lines(lines_of(&view.text(location.file)?, lines).map(hash).fold(0, u32::wrapping_add))
             }
-            (None, None) => Extent::File,
+            (None, None) => AnchorExtent::File,
         };
-        Ok(Pin { anchor, blob: view.snapshot.files()[place.file].blob.to_string(), extent })
+        Ok(PinnedAnchor { anchor, blob: view.snapshot.files()[location.file].blob.to_string(), extent })
     }
 
     /// The pin as a user would type it.
     pub(crate) fn spec(&self) -> String {
         match &self.extent {
-            Extent::File => self.anchor.path.clone(),
-            Extent::Symbol(name) => format!("{}:{name}", self.anchor.path),
-            Extent::Lines(_) => self.anchor.to_string(),
+            AnchorExtent::File => self.anchor.path.clone(),
+            AnchorExtent::Symbol(name) => format!("{}:{name}", self.anchor.path),
+            AnchorExtent::Lines(_) => self.anchor.to_string(),
         }
     }
 
@@ -104,8 +101,8 @@ impl Pin {
         let original_file = view.snapshot.find(&self.anchor.path);
         let mut files = vec![self.anchor.path.as_str()];
         files.extend(blobs.get(&self.blob).filter(|_| original_file.is_none()));
-        let is_unchanged = original_file.is_some_and(|it| view.snapshot.files()[it].blob.to_string() == self.blob);
-        if let Extent::Symbol(name) = &self.extent
+        let is_unchanged = original_file.is_some_and(|file| view.snapshot.files()[file].blob.to_string() == self.blob);
+        if let AnchorExtent::Symbol(name) = &self.extent
             && !is_unchanged
             && let Ok([only]) = view.snapshot.definitions(name).as_deref()
         {
@@ -116,21 +113,23 @@ impl Pin {
 
     /// Pins the same file, symbol or lines again in the snapshot of `view`. A file or symbol may have changed, but a
     /// range of lines must be unchanged.
-    pub(crate) fn renewed(&self, view: &View<'_>) -> Result<Pin, Error> {
+    pub(crate) fn renewed(&self, view: &View<'_>) -> Result<PinnedAnchor, Error> {
         match (self.find(view)?, &self.extent) {
-            (Found::Fresh(anchor), _) => {
+            (AnchorState::Fresh(anchor), _) => {
                 let file = view.snapshot.find(&anchor.path);
-                let blob = file.map(|it| view.snapshot.files()[it].blob.to_string()).unwrap_or_default();
-                Ok(Pin { anchor, blob, extent: self.extent.clone() })
+                let blob = file.map(|file| view.snapshot.files()[file].blob.to_string()).unwrap_or_default();
+                Ok(PinnedAnchor { anchor, blob, extent: self.extent.clone() })
             }
-            (Found::Changed, Extent::File | Extent::Symbol(_)) => Pin::new(view, &self.spec()),
+            (AnchorState::Changed, AnchorExtent::File | AnchorExtent::Symbol(_)) => {
+                PinnedAnchor::new(view, &self.spec())
+            }
             _ => Err(Error::Invalid(format!("the content of {} is gone: name the anchors again", self.spec()))),
         }
     }
 
     /// Searches the snapshot of `view` for the pinned content. Looks in the original file, and also follows a renamed
     /// file and a symbol that has moved to another file.
-    pub(crate) fn find(&self, view: &View<'_>) -> Result<Found, Error> {
+    pub(crate) fn find(&self, view: &View<'_>) -> Result<AnchorState, Error> {
         let files = view.snapshot.files();
         let has_blob = |file: &FileId| files[*file].blob.to_string() == self.blob;
         let original_file = view.snapshot.find(&self.anchor.path);
@@ -138,10 +137,10 @@ impl Pin {
         if let Some(file) = original_file.or_else(|| (0..files.len()).find(has_blob)).filter(has_blob) {
             let commit = view.commit();
             let path = files[file].path.clone();
-            return Ok(Found::Fresh(Anchor { commit, path, ..self.anchor.clone() }));
+            return Ok(AnchorState::Fresh(Anchor { commit, path, ..self.anchor.clone() }));
         }
         let mut searched = Vec::from_iter(original_file);
-        if let Extent::Symbol(name) = &self.extent {
+        if let AnchorExtent::Symbol(name) = &self.extent {
             // Search other files only if the original file lacks the symbol. Otherwise an old copy elsewhere would keep
             // the pin fresh although the symbol has changed.
             let defining = view.snapshot.definitions(name)?;
@@ -151,29 +150,29 @@ impl Pin {
         }
         for file in searched {
             if let Some(anchor) = self.find_in(view, file)? {
-                return Ok(Found::Fresh(anchor));
+                return Ok(AnchorState::Fresh(anchor));
             }
         }
-        Ok(if original_file.is_some() { Found::Changed } else { Found::Gone })
+        Ok(if original_file.is_some() { AnchorState::Changed } else { AnchorState::Gone })
     }
 
-    /// Searches one file for the pinned content, beginning with the places nearest to the original lines.
+    /// Searches one file for the pinned content, beginning with the locations nearest to the original lines.
     fn find_in(&self, view: &View<'_>, file: FileId) -> Result<Option<Anchor>, Error> {
         let text = view.text(file)?;
         let original_lines = self.anchor.lines;
         let mut candidates: Vec<Option<Lines>> = match &self.extent {
-            Extent::File => vec![None],
-            Extent::Symbol(name) => {
+            AnchorExtent::File => vec![None],
+            AnchorExtent::Symbol(name) => {
                 let symbols = view.snapshot.extraction(file)?.symbols.into_iter();
                 symbols.filter(|it| it.name == *name).map(|it| Some(it.lines)).collect()
             }
-            Extent::Lines(sum) => {
+            AnchorExtent::Lines(sum) => {
                 let length = original_lines.last.saturating_sub(original_lines.first).saturating_add(1);
                 ranges_with_sum(&text, length, *sum).into_iter().map(Some).collect()
             }
         };
-        candidates.sort_by_key(|lines| lines.map(|it| it.first.abs_diff(original_lines.first)));
-        let anchor_of = |lines| view.anchor_in(&Place { file, lines, name: None }, &text);
+        candidates.sort_by_key(|lines| lines.map(|range| range.first.abs_diff(original_lines.first)));
+        let anchor_of = |lines| view.anchor_in(&CodeLocation { file, lines, name: None }, &text);
         Ok(candidates.into_iter().take(CANDIDATES_MAX).map(anchor_of).find(|it| it.digest == self.anchor.digest))
     }
 }

@@ -1,6 +1,6 @@
 //! Stores the brain's signed records, such as notes, and writes and restores backups of them.
 //!
-//! A store only grows, and the number of its records is its *revision*. The service keeps its stores open. In a clone,
+//! A store only grows, so its revision is the number of its records. The service keeps its stores open. In a clone,
 //! each call locks and opens the store's folder, because several commands may run at once.
 
 use std::collections::BTreeMap;
@@ -14,11 +14,11 @@ use redlatch_base::text::without_byte_order_mark;
 use redlatch_service::store as disk;
 use redlatch_types::Digest;
 
-use crate::entry::{Entry, Sealed};
+use crate::entry::{AuthoredRecord, RecordEntry};
 use crate::error::Error;
 use crate::quota;
 
-/// The table of records. A row's key is the revision that added the record, and its value is the printed [`Sealed`].
+/// A row's key is the revision that added the record, and its value is the printed [`AuthoredRecord`].
 const RECORDS: Table = Table("brain-records");
 /// The start of a backup. The number of records and their digest follow.
 const BACKUP_HEADER: &str = "redlatch-brain-backup/1";
@@ -26,31 +26,36 @@ const BACKUP_HEADER: &str = "redlatch-brain-backup/1";
 pub const BACKUP_BYTES_MAX: u64 = 1 << 30;
 
 /// The records of one revision, oldest first.
-pub(crate) type Entries = Arc<Vec<Arc<Entry>>>;
+pub(crate) type Entries = Arc<Vec<Arc<RecordEntry>>>;
 /// Writes records durably. The first argument is the number of records that are already stored.
-type Append = Box<dyn Fn(u64, &[Arc<Entry>]) -> Result<(), StoreError> + Send>;
+type AppendRecords = Box<dyn Fn(u64, &[Arc<RecordEntry>]) -> Result<(), StoreError> + Send>;
 
 /// The authored records of a brain, or the shared ones of all brains.
-pub struct Store {
+pub struct RecordStore {
     backing: Backing,
     quota_bytes: u64,
 }
 
 enum Backing {
-    Open(Open),
+    Open(OpenRecordStore),
     Folder(PathBuf),
 }
 
 /// An open store, with a copy of all its records in memory.
-struct Open {
+struct OpenRecordStore {
     /// A writer holds this lock while the disk syncs. Readers never take it, so they do not wait for the disk.
-    append: Mutex<Append>,
+    append: Mutex<AppendRecords>,
     entries: RwLock<Entries>,
+}
+
+struct RevisionChange {
+    before: u64,
+    after: u64,
 }
 
 /// What two stores must have in common to be equal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Summary {
+pub struct StoreSummary {
     /// The number of records.
     pub records: u64,
     /// The digest of all records, in their order.
@@ -65,27 +70,29 @@ pub(crate) fn lock(folder: &Path, name: &str) -> Result<File, Error> {
     Ok(locked.map_err(FileError::io("lock", &path))?)
 }
 
-impl Open {
-    fn new(disk: impl DiskStore) -> Result<Open, Error> {
+impl OpenRecordStore {
+    fn new(disk: impl DiskStore) -> Result<OpenRecordStore, Error> {
         let rows = disk.range(RECORDS, &[], None, usize::MAX)?;
-        let entries = rows.iter().map(|(_, line)| Entry::decode(Sealed::parse(line)?).map(Arc::new));
+        let entries = rows.iter().map(|(_, line)| RecordEntry::decode(AuthoredRecord::parse(line)?).map(Arc::new));
         let entries = RwLock::new(Arc::new(entries.collect::<Result<_, _>>()?));
-        let append = move |older: u64, added: &[Arc<Entry>]| {
+        let append = move |older: u64, added: &[Arc<RecordEntry>]| {
             let mut rows = (older + 1..).zip(added);
             disk.write(|table| {
-                rows.try_for_each(|(revision, it)| table.put(RECORDS, &revision.to_be_bytes(), it.line().as_bytes()))
+                rows.try_for_each(|(revision, entry)| {
+                    table.put(RECORDS, &revision.to_be_bytes(), entry.line().as_bytes())
+                })
             })
         };
-        Ok(Open { append: Mutex::new(Box::new(append)), entries })
+        Ok(OpenRecordStore { append: Mutex::new(Box::new(append)), entries })
     }
 
     #[cfg(not(madsim))]
-    fn in_folder(folder: &Path) -> Result<Open, Error> {
-        Open::new(disk::RedbStore::open(disk::DataFolder::open(folder)?)?)
+    fn in_folder(folder: &Path) -> Result<OpenRecordStore, Error> {
+        OpenRecordStore::new(disk::RedbStore::open(disk::DataFolder::open(folder)?)?)
     }
 
     #[cfg(madsim)]
-    fn in_folder(folder: &Path) -> Result<Open, Error> {
+    fn in_folder(folder: &Path) -> Result<OpenRecordStore, Error> {
         Err(StoreError::Failed(format!("the simulated world has no folder {}", folder.display())).into())
     }
 
@@ -93,13 +100,11 @@ impl Open {
         self.entries.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Calls `choose` with all stored records, and appends the records that it returns. No other writer runs in
-    /// between.
-    /// Returns the revisions before and after.
+    /// Calls `choose` with all stored records, and appends the records that it returns. No other writer runs meanwhile.
     fn extend(
         &self,
-        choose: impl FnOnce(&[Arc<Entry>]) -> Result<Vec<Arc<Entry>>, Error>,
-    ) -> Result<(u64, u64), Error> {
+        choose: impl FnOnce(&[Arc<RecordEntry>]) -> Result<Vec<Arc<RecordEntry>>, Error>,
+    ) -> Result<RevisionChange, Error> {
         let append = self.append.lock().unwrap_or_else(PoisonError::into_inner);
         let (older, added) = {
             let entries = self.entries();
@@ -110,62 +115,62 @@ impl Open {
             append(older, &added)?;
             Arc::make_mut(&mut self.entries.write().unwrap_or_else(PoisonError::into_inner)).extend(added);
         }
-        Ok((older, revision))
+        Ok(RevisionChange { before: older, after: revision })
     }
 }
 
 /// Whether `entry` is stored already. `stored` is the stored record with the same id, if there is one. Fails if that
 /// record has other content, which means that two ids collide.
-fn is_stored(entry: &Entry, stored: Option<&Arc<Entry>>) -> Result<bool, Error> {
+fn is_stored(entry: &RecordEntry, stored: Option<&Arc<RecordEntry>>) -> Result<bool, Error> {
     match stored {
-        Some(it) if it.body != entry.body => {
-            Err(Error::Refused(format!("another record has the id {}: write yours again", it.id)))
+        Some(other) if other.body != entry.body => {
+            Err(Error::Refused(format!("another record has the id {}: write yours again", other.id)))
         }
         stored => Ok(stored.is_some()),
     }
 }
 
-fn summary_of<'a>(lines: impl Iterator<Item = &'a str>) -> Summary {
+fn summary_of<'a>(lines: impl Iterator<Item = &'a str>) -> StoreSummary {
     let mut records = 0;
     let mut digest = Digest::of(&[]);
     for line in lines {
         records += 1;
         digest = Digest::of_parts(&[&digest.0, line.as_bytes()]);
     }
-    Summary { records, digest: digest.to_string() }
+    StoreSummary { records, digest: digest.to_string() }
 }
 
-fn header_of(summary: &Summary) -> String {
+fn header_of(summary: &StoreSummary) -> String {
     format!("{BACKUP_HEADER} {} {}", summary.records, summary.digest)
 }
 
-impl Store {
+impl RecordStore {
     /// The records on a disk that stays open.
     ///
     /// # Errors
     /// If the disk cannot be read, or a record is malformed.
-    pub fn over(disk: impl DiskStore) -> Result<Store, Error> {
-        Ok(Store { backing: Backing::Open(Open::new(disk)?), quota_bytes: u64::MAX })
+    pub fn over(disk: impl DiskStore) -> Result<RecordStore, Error> {
+        Ok(RecordStore { backing: Backing::Open(OpenRecordStore::new(disk)?), quota_bytes: u64::MAX })
     }
 
     /// The records in a folder that several short-lived processes share. Each call waits for a lock, and then opens the
     /// folder. Only a write creates the folder.
-    pub fn in_folder(folder: &Path) -> Store {
-        Store { backing: Backing::Folder(folder.to_owned()), quota_bytes: u64::MAX }
+    pub fn in_folder(folder: &Path) -> RecordStore {
+        RecordStore { backing: Backing::Folder(folder.to_owned()), quota_bytes: u64::MAX }
     }
 
-    /// Limits the bytes of each subject's records. Stored records stay, and [`Store::restore`] ignores the limit.
+    /// Limits the bytes of each subject's records. Stored records stay, and [`RecordStore::restore`] ignores the limit.
     #[must_use]
-    pub fn with_quota(self, quota_bytes: u64) -> Store {
-        Store { quota_bytes, ..self }
+    pub fn with_quota(self, quota_bytes: u64) -> RecordStore {
+        RecordStore { quota_bytes, ..self }
     }
 
-    fn with<R>(&self, work: impl FnOnce(&Open) -> Result<R, Error>) -> Result<R, Error> {
+    fn with<R>(&self, work: impl FnOnce(&OpenRecordStore) -> Result<R, Error>) -> Result<R, Error> {
         match &self.backing {
             Backing::Open(open) => work(open),
             Backing::Folder(folder) => {
                 let _lock = lock(folder, "TURN")?;
-                let open = Open::in_folder(folder)?;
+                let open = OpenRecordStore::in_folder(folder)?;
                 work(&open)
             }
         }
@@ -182,10 +187,10 @@ impl Store {
     /// and can refuse the new one. If the record is stored already, nothing is checked and nothing changes.
     pub(crate) fn insert(
         &self,
-        entry: &Arc<Entry>,
-        check: impl FnOnce(&[Arc<Entry>]) -> Result<(), Error>,
+        entry: &Arc<RecordEntry>,
+        check: impl FnOnce(&[Arc<RecordEntry>]) -> Result<(), Error>,
     ) -> Result<u64, Error> {
-        let choose = |entries: &[Arc<Entry>]| -> Result<Vec<Arc<Entry>>, Error> {
+        let choose = |entries: &[Arc<RecordEntry>]| -> Result<Vec<Arc<RecordEntry>>, Error> {
             if is_stored(entry, entries.iter().find(|it| it.id == entry.id))? {
                 return Ok(Vec::new());
             }
@@ -193,16 +198,15 @@ impl Store {
             quota::check(entry, entries, self.quota_bytes)?;
             Ok(vec![entry.clone()])
         };
-        let (_, revision) = self.with(|open| open.extend(choose))?;
-        Ok(revision)
+        Ok(self.with(|open| open.extend(choose))?.after)
     }
 
     /// Stores a record durably, and returns the revision. It checks the signature, but not what the author may write.
     ///
     /// # Errors
     /// If the record is not valid or over the quota, or the disk fails.
-    pub fn add(&self, sealed: &Sealed) -> Result<u64, Error> {
-        self.insert(&Arc::new(Entry::open(sealed.to_string().as_bytes())?), |_| Ok(()))
+    pub fn add(&self, signed: &AuthoredRecord) -> Result<u64, Error> {
+        self.insert(&Arc::new(RecordEntry::open(signed.to_string().as_bytes())?), |_| Ok(()))
     }
 
     /// The number of records.
@@ -211,7 +215,7 @@ impl Store {
     }
 
     /// The number of records and their digest.
-    pub fn summary(&self) -> Result<Summary, Error> {
+    pub fn summary(&self) -> Result<StoreSummary, Error> {
         let lines: Vec<String> = self.entries()?.iter().map(|it| it.line()).collect();
         Ok(summary_of(lines.iter().map(String::as_str)))
     }
@@ -222,7 +226,8 @@ impl Store {
     /// If the folder cannot be read, or a stored signature is not valid.
     pub fn backup(&self) -> Result<Vec<u8>, Error> {
         let entries = self.entries()?;
-        let lines: Vec<String> = entries.iter().map(|it| it.verify().map(|()| it.line())).collect::<Result<_, _>>()?;
+        let lines: Vec<String> =
+            entries.iter().map(|entry| entry.verify().map(|()| entry.line())).collect::<Result<_, _>>()?;
         let header = header_of(&summary_of(lines.iter().map(String::as_str)));
         Ok([header].into_iter().chain(lines).map(|it| it + "\n").collect::<String>().into_bytes())
     }
@@ -238,7 +243,7 @@ impl Store {
         let header = lines.next().unwrap_or_default();
         let mut restored = Vec::new();
         for (number, line) in (2..).zip(lines.clone()) {
-            let entry = Entry::open(line.as_bytes());
+            let entry = RecordEntry::open(line.as_bytes());
             restored.push(Arc::new(
                 entry.map_err(|error| Error::Damaged(format!("line {number} of the backup: {error}")))?,
             ));
@@ -248,8 +253,9 @@ impl Store {
                 "the backup does not match its first line: records are missing or added".to_owned(),
             ));
         }
-        let choose = |entries: &[Arc<Entry>]| {
-            let mut known: BTreeMap<&str, &Arc<Entry>> = entries.iter().map(|it| (it.id.as_str(), it)).collect();
+        let choose = |entries: &[Arc<RecordEntry>]| {
+            let mut known: BTreeMap<&str, &Arc<RecordEntry>> =
+                entries.iter().map(|entry| (entry.id.as_str(), entry)).collect();
             let mut missing = Vec::new();
             for entry in &restored {
                 if !is_stored(entry, known.insert(&entry.id, entry))? {
@@ -258,7 +264,7 @@ impl Store {
             }
             Ok(missing)
         };
-        self.with(|open| open.extend(choose)).map(|(before, after)| after - before)
+        self.with(|open| open.extend(choose)).map(|RevisionChange { before, after }| after - before)
     }
 }
 

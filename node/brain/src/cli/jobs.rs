@@ -1,5 +1,4 @@
-//! The arguments and the output of `redlatch brain jobs`. A *job* is a background task in which the brain's service
-//! fetches a repository's branch and indexes it.
+//! The arguments and the output of `redlatch brain jobs`, which lists, starts and cancels the service's ingests.
 
 use clap::Args;
 use redlatch_brain_model::job::{self, Job};
@@ -7,7 +6,7 @@ use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_terminal::output;
 
 #[derive(Args)]
-pub(super) struct Jobs {
+pub(super) struct JobsOptions {
     /// The id of a job.
     id: Option<String>,
     /// Cancel that job, if it is yours.
@@ -18,17 +17,17 @@ pub(super) struct Jobs {
     refresh: bool,
 }
 
-impl Jobs {
+impl JobsOptions {
     pub(super) fn request(self) -> Request {
         Request::Jobs(job::Jobs { id: self.id, cancel: self.cancel, refresh: self.refresh })
     }
 }
 
 pub(super) fn text(answer: &BrainAnswer) -> String {
-    let row = |it: &Job| {
-        let caller = it.caller.clone().unwrap_or_else(|| "-".to_owned());
-        let [waited, ran] = [it.waited_seconds, it.ran_seconds].map(|seconds| format!("{seconds} s"));
-        vec![it.id.clone(), it.kind.clone(), it.state.clone(), caller, waited, ran]
+    let row = |job: &Job| {
+        let caller = job.caller.clone().unwrap_or_else(|| "-".to_owned());
+        let [waited, ran] = [job.waited_seconds, job.ran_seconds].map(|seconds| format!("{seconds} s"));
+        vec![job.id.clone(), job.kind.clone(), job.state.clone(), caller, waited, ran]
     };
     output::table(&["job", "kind", "state", "caller", "waited", "ran"], &Vec::from_iter(answer.jobs.iter().map(row)))
 }

@@ -1,13 +1,12 @@
-//! The brain's commands for records, proof marks and patches, and the text of their answers. A *record* is something
-//! that an author signs and the brain keeps, such as a note or a lock. The help of each command explains its kind.
+//! The brain's commands for records (such as notes and locks), proof marks and patches, and the text of their answers.
 
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use redlatch_base::file::{self, Access};
-use redlatch_brain_memory::{BACKUP_BYTES_MAX, Local, PATCH_BYTES_MAX};
-use redlatch_brain_model::record::{Apply, Candidate, RecordKind, Prove, Query, Recall, Record, Remember, RecordState};
+use redlatch_brain_memory::{BACKUP_BYTES_MAX, LocalBrain, PATCH_BYTES_MAX};
+use redlatch_brain_model::record::{Apply, Candidate, Prove, Query, Recall, Record, RecordKind, RecordState, Remember};
 use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_client::{ExitCode, Failure, escape};
 use redlatch_types::time::rfc3339;
@@ -15,7 +14,7 @@ use serde_json::{Value, json};
 
 /// The commands that become a request.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Records {
+pub(crate) enum RecordCommand {
     /// Keep what you have learned. The note goes stale when an anchor changes.
     Note {
         /// What the record states, in Markdown.
@@ -81,7 +80,7 @@ pub(crate) enum Records {
     /// Save a query at this commit.
     Perspective {
         /// The query.
-        #[arg(value_parser = PossibleValuesParser::new(["seek", "impact", "context", "north"]).try_map(|it| serde_json::from_value::<Query>(json!(it))))]
+        #[arg(value_parser = PossibleValuesParser::new(["seek", "impact", "context", "north"]).try_map(|name| serde_json::from_value::<Query>(json!(name))))]
         query: Query,
         /// Its words, target or anchors.
         #[arg(required = true)]
@@ -129,7 +128,7 @@ pub(crate) enum Records {
 
 /// The commands that need only the store of a clone.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Backups {
+pub(crate) enum BackupCommand {
     /// Write all records of this clone to a new file.
     Backup {
         /// The file.
@@ -142,34 +141,36 @@ pub(crate) enum Backups {
     },
 }
 
-impl Records {
+impl RecordCommand {
     /// The request of this command.
     pub(crate) fn request(self) -> Result<Request, Failure> {
-        // `on` lists the places that a record is about, and `of` is the id of the earlier record that it follows.
+        // `on` lists the code that a record is about, and `of` is the id of the earlier record that it follows.
         let record = |kind, text, on, of| Remember { kind, text, on, of, ..Remember::default() };
         let about = |kind, id, text| record(kind, text, Vec::new(), Some(id));
         Ok(Request::Remember(match self {
-            Records::Note { text, on, evidence, of } => Remember { evidence, ..record(RecordKind::Note, text, on, of) },
-            Records::Promote { id, reason } => about(RecordKind::Promotion, id, reason.unwrap_or_default()),
-            Records::Reject { id, reason } => about(RecordKind::Rejection, id, reason),
-            Records::Report { text, on } => record(RecordKind::Report, text, on, None),
-            Records::Reply { id, text } => about(RecordKind::Reply, id, text),
-            Records::Trail { text, on, of } => record(RecordKind::Trail, text, on, of),
-            Records::Perspective { query, input } => {
+            RecordCommand::Note { text, on, evidence, of } => {
+                Remember { evidence, ..record(RecordKind::Note, text, on, of) }
+            }
+            RecordCommand::Promote { id, reason } => about(RecordKind::Promotion, id, reason.unwrap_or_default()),
+            RecordCommand::Reject { id, reason } => about(RecordKind::Rejection, id, reason),
+            RecordCommand::Report { text, on } => record(RecordKind::Report, text, on, None),
+            RecordCommand::Reply { id, text } => about(RecordKind::Reply, id, text),
+            RecordCommand::Trail { text, on, of } => record(RecordKind::Trail, text, on, of),
+            RecordCommand::Perspective { query, input } => {
                 let text = input.join(" ");
                 let on = if query == Query::Context { input } else { Vec::new() };
                 Remember { query: Some(query), ..record(RecordKind::Perspective, text, on, None) }
             }
-            Records::Lock { paths, why, minutes, of } => {
+            RecordCommand::Lock { paths, why, minutes, of } => {
                 Remember { minutes, ..record(RecordKind::Lock, why.unwrap_or_default(), paths, of) }
             }
             // Renewing a lock for 0 minutes releases it.
-            Records::Unlock { id } => Remember { minutes: Some(0), ..about(RecordKind::Lock, id, String::new()) },
-            Records::Soul { path } => record(RecordKind::Soul, String::new(), vec![path], None),
+            RecordCommand::Unlock { id } => Remember { minutes: Some(0), ..about(RecordKind::Lock, id, String::new()) },
+            RecordCommand::Soul { path } => record(RecordKind::Soul, String::new(), vec![path], None),
             // The remaining commands write no record, so their request is not a `Remember`.
-            Records::Recall { what, all } => return Ok(recall(what, all)),
-            Records::Prove { target } => return Ok(Request::Prove(Prove { target })),
-            Records::Apply { patch, message } => {
+            RecordCommand::Recall { what, all } => return Ok(recall(what, all)),
+            RecordCommand::Prove { target } => return Ok(Request::Prove(Prove { target })),
+            RecordCommand::Apply { patch, message } => {
                 return Ok(Request::Apply(Apply { patch: read_patch(&patch)?, message }));
             }
         }))
@@ -186,7 +187,7 @@ fn recall(what: Option<String>, all: bool) -> Request {
 /// Parses the name of a kind of record, in the singular or the plural. `mailbox` is another word for reports.
 fn kind_named(word: &str) -> Option<RecordKind> {
     let word = word.to_lowercase().replace("mailbox", "report").replace("replies", "reply");
-    RecordKind::ALL.into_iter().find(|it| it.word() == word.strip_suffix('s').unwrap_or(&word))
+    RecordKind::ALL.into_iter().find(|kind| kind.word() == word.strip_suffix('s').unwrap_or(&word))
 }
 
 fn read_patch(path: &Path) -> Result<String, Failure> {
@@ -197,37 +198,45 @@ fn read_patch(path: &Path) -> Result<String, Failure> {
     })
 }
 
-impl Backups {
-    /// Runs the command on the brain in `folder`. Returns its text and its JSON.
-    pub(crate) fn run(self, folder: &Path) -> Result<(String, Value), Failure> {
-        let local = Local::new(folder);
+pub(crate) struct BackupOutput {
+    pub(crate) text: String,
+    pub(crate) json: Value,
+}
+
+impl BackupCommand {
+    /// Runs the command on the brain in `folder`.
+    pub(crate) fn run(self, folder: &Path) -> Result<BackupOutput, Failure> {
+        let local = LocalBrain::new(folder);
         match self {
-            Backups::Backup { file } => {
+            BackupCommand::Backup { file } => {
                 let backup = local.store().backup()?;
                 file::create_file(&file, &backup, Access::Private)?;
                 // A backup has one header line, and then one line for each record.
                 let records = backup.iter().filter(|it| **it == b'\n').count() - 1;
-                Ok((format!("records in the backup: {records}\n"), json!({ "records": records })))
+                Ok(BackupOutput {
+                    text: format!("records in the backup: {records}\n"),
+                    json: json!({ "records": records }),
+                })
             }
-            Backups::Restore { file } => {
+            BackupCommand::Restore { file } => {
                 let added = local.store().restore(&file::read_at_most(&file, BACKUP_BYTES_MAX)?)?;
-                Ok((
-                    format!("all signatures are valid; records added: {added}\n"),
-                    json!({ "added": added, "revision": local.store().revision()? }),
-                ))
+                Ok(BackupOutput {
+                    text: format!("all signatures are valid; records added: {added}\n"),
+                    json: json!({ "added": added, "revision": local.store().revision()? }),
+                })
             }
         }
     }
 }
 
-/// The lines for the mission, the soul, the records, the mark and the candidate of an answer.
+/// The lines for the mission, the handover document, the records, the proof mark and the candidate of an answer.
 pub(crate) fn show(answer: &BrainAnswer) -> String {
-    let mut lines = Vec::from_iter(answer.mission.iter().map(|it| format!("mission {}", escape::value(it))));
-    lines.extend(answer.soul.iter().map(|it| {
-        let path = escape::value(&it.anchor.path);
+    let mut lines = Vec::from_iter(answer.mission.iter().map(|mission| format!("mission {}", escape::value(mission))));
+    lines.extend(answer.soul.iter().map(|soul| {
+        let path = escape::value(&soul.anchor.path);
         format!(
             "soul {path}: its citations are {} fresh, {} changed, {} missing, {} ambiguous",
-            it.fresh, it.changed, it.missing, it.ambiguous
+            soul.fresh, soul.changed, soul.missing, soul.ambiguous
         )
     }));
     lines.extend(answer.records.iter().flat_map(record_lines));
@@ -235,7 +244,7 @@ pub(crate) fn show(answer: &BrainAnswer) -> String {
         answer
             .mark
             .iter()
-            .map(|it| format!("mark for {}: one use, until {}", escape::value(&it.path), time(it.expires))),
+            .map(|mark| format!("mark for {}: one use, until {}", escape::value(&mark.path), time(mark.expires))),
     );
     lines.extend(answer.candidate.iter().flat_map(candidate_lines));
     lines.into_iter().map(|it| it + "\n").collect()
@@ -248,7 +257,7 @@ fn time(seconds: u64) -> String {
 fn record_lines(record: &Record) -> Vec<String> {
     let shows_state = record.state != RecordState::Fresh || matches!(record.kind, RecordKind::Note | RecordKind::Trail);
     let state = if shows_state { format!(" ({})", record.state.word()) } else { String::new() };
-    let mut head = format!(
+    let mut heading = format!(
         "{} {}{state} by {}, {}",
         record.kind.word(),
         escape::value(&record.id),
@@ -256,23 +265,23 @@ fn record_lines(record: &Record) -> Vec<String> {
         time(record.time)
     );
     for (label, value) in [("in mission", &record.mission), ("after", &record.of), ("shared from", &record.origin)] {
-        head.extend(value.iter().map(|it| format!(", {label} {}", escape::value(it))));
+        heading.extend(value.iter().map(|value| format!(", {label} {}", escape::value(value))));
     }
-    head.extend(record.expires.iter().map(|it| format!(", until {}", time(*it))));
+    heading.extend(record.expires.iter().map(|it| format!(", until {}", time(*it))));
     // Each line of the author's text begins with `|`, so that a reader cannot mistake it for the brain's own output.
-    let mut lines = vec![head];
-    lines.extend(escape::lines(&record.text).lines().map(|it| format!("  | {it}")));
-    let places = record.anchors.iter().map(ToString::to_string).chain(record.paths.iter().cloned());
-    lines.extend(places.map(|it| format!("  on {}", escape::value(&it))));
-    lines.extend(record.changed.iter().map(|it| format!("  stale: {}", escape::value(it))));
-    lines.extend(record.evidence.iter().map(|it| format!("  evidence: {}", escape::value(it))));
+    let mut lines = vec![heading];
+    lines.extend(escape::lines(&record.text).lines().map(|line| format!("  | {line}")));
+    let locations = record.anchors.iter().map(ToString::to_string).chain(record.paths.iter().cloned());
+    lines.extend(locations.map(|location| format!("  on {}", escape::value(&location))));
+    lines.extend(record.changed.iter().map(|change| format!("  stale: {}", escape::value(change))));
+    lines.extend(record.evidence.iter().map(|evidence| format!("  evidence: {}", escape::value(evidence))));
     lines
 }
 
 fn candidate_lines(candidate: &Candidate) -> Vec<String> {
     let mut lines = Vec::new();
     for file in &candidate.files {
-        let unproven = file.unproven.as_ref().map(|it| format!("  (prove it first: {})", escape::value(it)));
+        let unproven = file.unproven.as_ref().map(|cause| format!("  (prove it first: {})", escape::value(cause)));
         lines.push(format!(
             "{:7} {}{}",
             escape::value(&file.change),
@@ -294,7 +303,7 @@ mod tests {
     #[derive(Parser)]
     struct Program {
         #[command(subcommand)]
-        command: Records,
+        command: RecordCommand,
     }
 
     fn request(line: &str) -> Value {

@@ -1,6 +1,5 @@
-//! `Disk`, the backend that does the service's blocking work for `runtime`. For each repository, it fetches the default
-//! branch into a bare clone, *ingests* the commit (reads it into an index, the snapshot), saves the snapshot as a
-//! checkpoint, and answers questions from it. Each published snapshot has a rising number, its *generation*.
+//! The service's blocking work, which `runtime` schedules. For each repository, `DiskBackend` fetches the default
+//! branch into a bare clone, builds the commit's snapshot, saves it as a checkpoint, and answers questions from it.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -13,17 +12,17 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure, chain};
 use redlatch_base::{file, world};
 use redlatch_brain_extract::ParserPool;
-use redlatch_brain_graph::{self as graph, ObjectId, PermittedPaths, IngestPlan, IndexedRepository, Snapshot, View};
+use redlatch_brain_graph::{self as graph, IndexedRepository, IngestPlan, ObjectId, PermittedPaths, Snapshot, View};
 use redlatch_brain_memory::checkpoint::Checkpoints;
-use redlatch_brain_memory::{Brain, Caller, Marks, Organism};
+use redlatch_brain_memory::{Brain, BrainCaller, OrganismFacts, ProofMarks};
 use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_client::git::Git;
 
-use super::gardener::{Gardener, Inputs};
-use super::runtime::{Backend, Published};
-use super::stores::{SHARED, Stores, key_of};
+use super::gardener::{GardenCache, GardenInputs};
+use super::runtime::{Backend, NumberedSnapshot, PublishedSnapshot};
+use super::stores::{SHARED, Stores, folder_name};
 
-/// The only ref of a brain's clone.
+/// The only ref of the service's clone.
 const FETCHED: &str = "refs/served";
 /// The branch to follow if a repository's `HEAD` points to a branch that does not exist, as after `git init --bare`.
 const MAIN: &str = "refs/heads/main";
@@ -35,19 +34,19 @@ const GIT_OUTPUT_BYTES_MAX: u64 = 1 << 20;
 
 /// Where a repository is, and what the brain may read of it.
 #[derive(Clone)]
-pub(super) struct Source {
+pub(super) struct IngestSource {
     pub(super) url: Option<String>,
     pub(super) paths: PermittedPaths,
 }
 
-impl PartialEq for Source {
-    fn eq(&self, other: &Source) -> bool {
+impl PartialEq for IngestSource {
+    fn eq(&self, other: &IngestSource) -> bool {
         self.url == other.url && self.paths.patterns() == other.paths.patterns()
     }
 }
 
 /// A snapshot with the clone that has its files.
-pub(super) struct Ingested {
+pub(super) struct IngestedCommit {
     repository: IndexedRepository,
     pub(super) snapshot: Snapshot,
     /// The journal's position before the fetch.
@@ -55,25 +54,37 @@ pub(super) struct Ingested {
 }
 
 /// One request, with its caller and the facts about the organism that were read for it.
-pub(super) struct Question {
+pub(super) struct BrainQuestion {
     pub(super) repository: String,
     pub(super) request: Request,
-    pub(super) caller: Caller,
-    pub(super) organism: Organism,
+    pub(super) caller: BrainCaller,
+    pub(super) organism: OrganismFacts,
     pub(super) min_revision: u64,
 }
 
-pub(super) struct Disk {
+/// An answer that reflects at least the records up to `revision` of the store.
+pub(super) struct AnswerWithRevision {
+    pub(super) answer: BrainAnswer,
+    pub(super) revision: u64,
+}
+
+#[derive(Debug, PartialEq)]
+struct RemoteDefaultBranch<'a> {
+    name: &'a str,
+    tip: ObjectId,
+}
+
+pub(super) struct DiskBackend {
     data: PathBuf,
     parsers: ParserPool,
-    gardener: Gardener,
+    garden_cache: GardenCache,
     pub(super) stores: Stores,
     /// The journal's latest position.
     pub(super) position: AtomicU64,
     /// The default branch of each repository, once an ingest has looked it up.
     branches: Mutex<BTreeMap<String, String>>,
     /// The proof marks, by repository. They stay when a snapshot is evicted from memory, and are lost at a restart.
-    marks: Mutex<BTreeMap<String, Arc<Marks>>>,
+    marks: Mutex<BTreeMap<String, Arc<ProofMarks>>>,
 }
 
 fn text(error: impl std::error::Error) -> String {
@@ -100,15 +111,16 @@ fn run(git: &Git, arguments: &[&str], is_cancelled: &AtomicBool) -> Result<Strin
 
 /// The default branch and its commit, from the output of `git ls-remote --symref`. Falls back to `MAIN` if `HEAD` has
 /// no commit.
-fn default_branch(listed: &str) -> Option<(&str, ObjectId)> {
+fn default_branch(listed: &str) -> Option<RemoteDefaultBranch<'_>> {
     let mut heads = listed.lines().filter_map(|it| it.strip_suffix("\tHEAD"));
     let branch = heads.clone().find_map(|it| it.strip_prefix("ref: "));
-    let of_head = heads.find_map(ObjectId::parse).map(|it| (branch.unwrap_or("HEAD"), it));
-    let mut others = listed.lines().filter_map(|it| it.strip_suffix(MAIN)?.strip_suffix('\t'));
-    of_head.or_else(|| Some((MAIN, others.find_map(ObjectId::parse)?)))
+    let of_head =
+        heads.find_map(ObjectId::parse).map(|tip| RemoteDefaultBranch { name: branch.unwrap_or("HEAD"), tip });
+    let mut others = listed.lines().filter_map(|line| line.strip_suffix(MAIN)?.strip_suffix('\t'));
+    of_head.or_else(|| Some(RemoteDefaultBranch { name: MAIN, tip: others.find_map(ObjectId::parse)? }))
 }
 
-fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &AtomicBool) -> Result<(), String> {
+fn fetch(clone: &Path, url: &str, branch: &str, tip: ObjectId, is_cancelled: &AtomicBool) -> Result<(), String> {
     let run = |git: &Git, arguments: &[&str]| run(git, arguments, is_cancelled);
     // Remove the lock files that a killed git may have left. That is safe: no other git writes here while this job
     // runs.
@@ -116,7 +128,7 @@ fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &A
         std::fs::remove_file(file::beside(&clone.join(lock), ".lock")).ignore("the next fetch reports a lasting fault");
     }
     let git = Git::of_directory(clone);
-    let format = if head.to_string().len() == 64 { "sha256" } else { "sha1" };
+    let format = if tip.to_string().len() == 64 { "sha256" } else { "sha1" };
     run(&git, &["init", "--quiet", "--bare", "--template=", "--object-format", format])?;
     let refspec = format!("+{branch}:{FETCHED}");
     let options = ["fetch", "--quiet", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head"];
@@ -127,16 +139,16 @@ fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &A
     Ok(())
 }
 
-impl Disk {
-    pub(super) fn open(data: &Path, parsers: ParserPool) -> Result<Disk, Failure> {
+impl DiskBackend {
+    pub(super) fn open(data: &Path, parsers: ParserPool) -> Result<DiskBackend, Failure> {
         let unstarted = |error| Failure::new(ExitCode::Error, format!("cannot start the parsers: {error}"));
         for protection in parsers.missing_protections().map_err(unstarted)? {
             tracing::warn!(%protection, "the parsers run without this protection");
         }
-        Ok(Disk {
+        Ok(DiskBackend {
             data: std::path::absolute(data).map_err(file::FileError::io("find", data))?,
             parsers,
-            gardener: Gardener::default(),
+            garden_cache: GardenCache::default(),
             stores: Stores::open(data)?,
             position: AtomicU64::new(0),
             branches: Mutex::default(),
@@ -145,11 +157,11 @@ impl Disk {
     }
 
     fn clone_of(&self, name: &str) -> PathBuf {
-        self.data.join("clones").join(key_of(name))
+        self.data.join("clones").join(folder_name(name))
     }
 
     fn checkpoints(&self, name: &str) -> Checkpoints {
-        Checkpoints::new(&self.data.join("checkpoints").join(key_of(name)))
+        Checkpoints::new(&self.data.join("checkpoints").join(folder_name(name)))
     }
 
     /// The repositories whose default branch an ingest has looked up.
@@ -161,20 +173,23 @@ impl Disk {
         self.branches.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }
 
-    /// Answers a `garden` request like [`Disk::answer`], but without a snapshot: it repeats the gardener's cached
-    /// counts of what has gone stale. `None` if no cached counts are valid for this generation and question.
-    pub(super) fn repeat_counts(&self, question: &Question, generation: u64) -> Option<(BrainAnswer, u64)> {
-        let Question { repository: name, organism, min_revision, .. } = question;
-        let revision = self.stores.get(&key_of(name)).ok()?.revision().ok().filter(|it| it >= min_revision)?;
+    /// Answers a `garden` request like [`DiskBackend::answer`], but from the cache, without a snapshot. `None` if no
+    /// cached counts are valid for this generation and question.
+    pub(super) fn cached_garden(&self, question: &BrainQuestion, generation: u64) -> Option<AnswerWithRevision> {
+        let BrainQuestion { repository: name, organism, min_revision, .. } = question;
+        let revision = self.stores.get(&folder_name(name)).ok()?.revision().ok().filter(|it| it >= min_revision)?;
         let patterns = organism.served.get(name)?.patterns().to_vec();
-        let inputs = Inputs { generation, patterns, revision, blocks: organism.blocks.clone() };
-        Some((self.gardener.repeat(name, &inputs)?, revision))
+        let inputs = GardenInputs { generation, patterns, revision, blocks: organism.blocks.clone() };
+        Some(AnswerWithRevision { answer: self.garden_cache.cached_answer(name, &inputs)?, revision })
     }
 
-    /// Returns the answer, and a revision of the store. The answer reflects at least the records up to that revision.
-    pub(super) fn answer(&self, published: &Published<Disk>, question: &Question) -> Result<(BrainAnswer, u64), Failure> {
+    pub(super) fn answer(
+        &self,
+        published: &PublishedSnapshot<DiskBackend>,
+        question: &BrainQuestion,
+    ) -> Result<AnswerWithRevision, Failure> {
         let name = &question.repository;
-        let store = self.stores.get(&key_of(name))?;
+        let store = self.stores.get(&folder_name(name))?;
         let shared = self.stores.get(SHARED)?;
         let revision = store.revision()?;
         if revision < question.min_revision {
@@ -184,7 +199,7 @@ impl Disk {
         }
         let marks =
             Arc::clone(self.marks.lock().unwrap_or_else(PoisonError::into_inner).entry(name.clone()).or_default());
-        let Ingested { repository, snapshot, .. } = &*published.snapshot;
+        let IngestedCommit { repository, snapshot, .. } = &*published.snapshot;
         let brain = Brain {
             view: View { repository, snapshot, generation: published.generation, extractor: &self.parsers },
             name,
@@ -195,23 +210,23 @@ impl Disk {
             organism: &question.organism,
         };
         if matches!(question.request, Request::Garden(_)) {
-            return Ok((self.gardener.answer(&brain, revision)?, revision));
+            return Ok(AnswerWithRevision { answer: self.garden_cache.answer(&brain, revision)?, revision });
         }
         let answer = brain.answer(&question.request, &question.caller, world::now_unix_ms())?;
         let revision = answer.revision.unwrap_or(revision);
-        Ok((answer, revision))
+        Ok(AnswerWithRevision { answer, revision })
     }
 }
 
-impl Backend for Disk {
-    type Source = Source;
-    type Snapshot = Ingested;
+impl Backend for DiskBackend {
+    type Source = IngestSource;
+    type Snapshot = IngestedCommit;
 
-    fn fits(ingested: &Ingested, source: &Source) -> bool {
+    fn fits(ingested: &IngestedCommit, source: &IngestSource) -> bool {
         ingested.snapshot.patterns() == source.paths.patterns()
     }
 
-    fn load(&self, name: &str) -> Result<Option<(Ingested, u64)>, String> {
+    fn load(&self, name: &str) -> Result<Option<NumberedSnapshot<IngestedCommit>>, String> {
         let Some(checkpoint) = self.checkpoints(name).latest().map_err(text)? else {
             return Ok(None);
         };
@@ -219,10 +234,10 @@ impl Backend for Disk {
             let repository = IndexedRepository::open(&self.clone_of(name))?;
             let snapshot = Snapshot::open(&checkpoint.snapshot)?;
             repository.resolve(&snapshot.commit().to_string())?;
-            Ok::<_, graph::Error>((
-                Ingested { repository, snapshot, position: checkpoint.position },
-                checkpoint.generation,
-            ))
+            Ok::<_, graph::Error>(NumberedSnapshot {
+                snapshot: IngestedCommit { repository, snapshot, position: checkpoint.position },
+                generation: checkpoint.generation,
+            })
         };
         // Opening fails if another version has written the snapshot, or if the clone is gone. Report no checkpoint
         // then, so that an ingest builds the snapshot again.
@@ -232,10 +247,10 @@ impl Backend for Disk {
     fn ingest(
         &self,
         name: &str,
-        source: &Source,
-        previous: Option<&Ingested>,
+        source: &IngestSource,
+        previous: Option<&IngestedCommit>,
         is_cancelled: &AtomicBool,
-    ) -> Result<Option<Ingested>, String> {
+    ) -> Result<Option<IngestedCommit>, String> {
         let url = source.url.as_deref().ok_or("the repository has no address: add it to [repositories]")?;
         let clone = self.clone_of(name);
         let position = self.position.load(Ordering::Relaxed);
@@ -245,15 +260,18 @@ impl Backend for Disk {
             &["ls-remote", "--symref", "--end-of-options", url, "HEAD", MAIN],
             is_cancelled,
         )?;
-        let (branch, head) = default_branch(&listed).ok_or("the repository's default branch has no commit")?;
+        let RemoteDefaultBranch { name: branch, tip } =
+            default_branch(&listed).ok_or("the repository's default branch has no commit")?;
         self.branches.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), branch.to_owned());
-        let is_current = previous.is_some_and(|it| {
-            it.snapshot.commit() == head && Disk::fits(it, source) && it.snapshot.has_providers_of(&self.parsers)
+        let is_current = previous.is_some_and(|previous| {
+            previous.snapshot.commit() == tip
+                && DiskBackend::fits(previous, source)
+                && previous.snapshot.matches_parsers_of(&self.parsers)
         });
         if is_current {
             return Ok(None);
         }
-        fetch(&clone, url, branch, head, is_cancelled)?;
+        fetch(&clone, url, branch, tip, is_cancelled)?;
         let repository = IndexedRepository::open(&clone).map_err(text)?;
         let plan = IngestPlan {
             commit: repository.resolve(FETCHED).map_err(text)?,
@@ -270,10 +288,10 @@ impl Backend for Disk {
             other => other,
         };
         let snapshot = built.map_err(text)?.snapshot;
-        Ok(Some(Ingested { snapshot, repository, position }))
+        Ok(Some(IngestedCommit { snapshot, repository, position }))
     }
 
-    fn checkpoint(&self, name: &str, ingested: &Ingested, generation: u64) -> Result<(), String> {
+    fn checkpoint(&self, name: &str, ingested: &IngestedCommit, generation: u64) -> Result<(), String> {
         let bytes = ingested.snapshot.bytes().map_err(text)?;
         self.checkpoints(name).write(&bytes, generation, ingested.position).map_err(text)
     }
@@ -287,8 +305,14 @@ mod tests {
     fn the_default_branch_is_that_of_head_or_else_main() {
         let (own, other) = ("a".repeat(40), "b".repeat(40));
         let listed = format!("{other}\trefs/remotes/origin/HEAD\nref: refs/heads/trunk\tHEAD\n{own}\tHEAD\n");
-        assert_eq!(default_branch(&listed), ObjectId::parse(own).map(|it| ("refs/heads/trunk", it)));
-        assert_eq!(default_branch(&format!("{other}\t{MAIN}\n")), ObjectId::parse(other).map(|it| (MAIN, it)));
+        assert_eq!(
+            default_branch(&listed),
+            ObjectId::parse(own).map(|tip| RemoteDefaultBranch { name: "refs/heads/trunk", tip })
+        );
+        assert_eq!(
+            default_branch(&format!("{other}\t{MAIN}\n")),
+            ObjectId::parse(other).map(|tip| RemoteDefaultBranch { name: MAIN, tip })
+        );
         assert_eq!(default_branch(""), None);
     }
 }

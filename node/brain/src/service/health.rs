@@ -1,5 +1,5 @@
-//! Reports the state of the service's brains, one for each repository, as metrics and as remarks in `/readyz`. The
-//! runtime updates these whenever it advances its schedule.
+//! Reports the state of each repository as metrics and as remarks in `/readyz`. The runtime updates these whenever it
+//! advances its schedule.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use redlatch_service::diagnostics::{
     Condition, CounterName, Diagnostics, Gauge, GaugeName, Histogram, HistogramName, Registry,
 };
 
-use super::schedule::{Access, Kind, Status, Verdict};
+use super::schedule::{CallAccess, JobKind, JobVerdict, RepositoryStatus};
 
 /// Loads, ingests and checkpoints: done, stale, late, failed or cancelled. Labels: `kind`, `result`.
 const JOBS: CounterName = CounterName::new("redlatch_brain_jobs_total");
@@ -27,25 +27,28 @@ const WAITS: HistogramName = HistogramName::new("redlatch_brain_wait_seconds");
 const OLDEST_WAIT: GaugeName = GaugeName::new("redlatch_brain_oldest_wait_milliseconds");
 const WAIT_BUCKETS: &[f64] = &[0.01, 0.1, 1.0, 5.0, 15.0, 60.0, 300.0, 900.0];
 
-/// An idle service ends no rounds.
-const PLAN: RoutinePlan = RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("brains", "keep its snapshots current") };
+/// An idle service may be silent for any time.
+const PLAN: RoutinePlan =
+    RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("brains", "keep its snapshots current") };
 
-/// The name of a troubled state, and the test whether a brain is in that state.
-type Trouble = (&'static str, fn(&Status) -> bool);
+struct TroubledState {
+    word: &'static str,
+    applies: fn(&RepositoryStatus) -> bool,
+}
 
-const TROUBLES: [Trouble; 3] = [
-    ("degraded_persistence", |it| it.is_degraded),
-    ("running_after_timeout", |it| it.is_late),
-    ("ingest_failed", |it| it.is_failing),
+const TROUBLES: [TroubledState; 3] = [
+    TroubledState { word: "degraded_persistence", applies: |it| it.is_degraded },
+    TroubledState { word: "running_after_timeout", applies: |it| it.is_late },
+    TroubledState { word: "ingest_failed", applies: |it| it.is_failing },
 ];
 
 /// Records the time from its creation until it is dropped. So the wait of a caller that gives up is recorded too.
-pub(super) struct Wait {
+pub(super) struct WaitTimer {
     histogram: Histogram,
     started: Monotonic,
 }
 
-impl Drop for Wait {
+impl Drop for WaitTimer {
     fn drop(&mut self) {
         self.histogram.observe_span(self.started.elapsed());
     }
@@ -53,8 +56,8 @@ impl Drop for Wait {
 
 pub(super) struct Health {
     metrics: Registry,
-    /// The readiness condition. Troubles only add remarks to it, and never fail it: one troubled brain must not take
-    /// the others out of service.
+    /// The readiness condition. Troubles only add remarks to it, and never fail it: one troubled repository must not
+    /// take the others out of service.
     condition: Condition,
     loaded: Gauge,
     writes: Gauge,
@@ -74,7 +77,7 @@ impl Health {
             condition: diagnostics.readiness.condition_of(routine, "not started yet"),
             loaded: metrics.gauge(LOADED, "Brains in memory.", &[]),
             writes: metrics.gauge(WRITES, "Waiting and running writes.", &[]),
-            troubled: TROUBLES.map(|it| metrics.gauge(TROUBLED, "Brains in this state.", &[("state", it.0)])),
+            troubled: TROUBLES.map(|state| metrics.gauge(TROUBLED, "Brains in this state.", &[("state", state.word)])),
             oldest_wait: metrics.gauge(OLDEST_WAIT, "Age of the oldest ingest that has not started.", &[]),
             ingest_waits: waits("ingest"),
             read_waits: waits("read"),
@@ -83,32 +86,32 @@ impl Health {
         }
     }
 
-    pub(super) fn count(&self, kind: Kind, verdict: Verdict) {
+    pub(super) fn count(&self, kind: JobKind, verdict: JobVerdict) {
         let labels = [("kind", kind.word()), ("result", verdict.word())];
         self.metrics.counter(JOBS, "Jobs that have ended.", &labels).increment();
     }
 
-    pub(super) fn begin_wait(&self, access: Access) -> Wait {
-        let waits = if access == Access::Write { &self.write_waits } else { &self.read_waits };
-        Wait { histogram: waits.clone(), started: Monotonic::now() }
+    pub(super) fn begin_wait(&self, access: CallAccess) -> WaitTimer {
+        let waits = if access == CallAccess::Write { &self.write_waits } else { &self.read_waits };
+        WaitTimer { histogram: waits.clone(), started: Monotonic::now() }
     }
 
-    /// Records how long each request for an ingest has waited. Call it when a job of this brain has just started.
-    pub(super) fn count_waits(&self, brain: &Status, now_ms: u64) {
-        for ticket in brain.tickets.iter().filter(|it| it.is_running()) {
+    /// Records how long each request for an ingest has waited. Call it when a job of this repository has just started.
+    pub(super) fn count_waits(&self, status: &RepositoryStatus, now_ms: u64) {
+        for ticket in status.tickets.iter().filter(|it| it.is_running()) {
             self.ingest_waits.observe_span(Duration::from_millis(ticket.waited_ms(now_ms)));
         }
     }
 
     /// Updates the gauges, and the remarks in `/readyz`.
-    pub(super) fn show(&self, brains: &BTreeMap<String, Status>, now_ms: u64) {
-        let waiting = brains.values().flat_map(|it| it.tickets.iter()).filter(|it| it.is_waiting());
+    pub(super) fn update(&self, repositories: &BTreeMap<String, RepositoryStatus>, now_ms: u64) {
+        let waiting = repositories.values().flat_map(|it| it.tickets.iter()).filter(|it| it.is_waiting());
         self.oldest_wait.set(waiting.map(|it| it.waited_ms(now_ms)).max().unwrap_or(0));
-        self.loaded.set(brains.values().filter(|it| it.is_loaded).count());
-        self.writes.set(brains.values().map(|it| it.writes).sum::<usize>());
+        self.loaded.set(repositories.values().filter(|it| it.is_loaded).count());
+        self.writes.set(repositories.values().map(|it| it.writes).sum::<usize>());
         let mut remarks = Vec::new();
-        for ((word, applies), gauge) in TROUBLES.iter().zip(&self.troubled) {
-            let troubled = Vec::from_iter(brains.iter().filter(|(_, status)| applies(status)));
+        for (TroubledState { word, applies }, gauge) in TROUBLES.iter().zip(&self.troubled) {
+            let troubled = Vec::from_iter(repositories.iter().filter(|(_, status)| applies(status)));
             gauge.set(troubled.len());
             remarks.extend(troubled.iter().map(|(name, status)| match &status.job {
                 Some(job) if status.is_late => {
@@ -127,9 +130,9 @@ mod tests {
 
     #[test]
     fn a_wait_shows_before_the_ingest_starts() {
-        let (health, mut status) = (Health::new(&Diagnostics::default()), Status::default());
-        let oldest = |status: &Status| {
-            health.show(&BTreeMap::from([("a".to_owned(), status.clone())]), 700);
+        let (health, mut status) = (Health::new(&Diagnostics::default()), RepositoryStatus::default());
+        let oldest = |status: &RepositoryStatus| {
+            health.update(&BTreeMap::from([("a".to_owned(), status.clone())]), 700);
             health.oldest_wait.value()
         };
         status.tickets.open(None, &mut 0, 200);

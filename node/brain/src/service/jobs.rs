@@ -1,5 +1,5 @@
-//! The service's side of `redlatch brain jobs`: lists, starts and cancels ingests of a repository. What the caller sees
-//! as a job is a *ticket*, one request for an ingest (see `tickets`).
+//! The service's side of `redlatch brain jobs`: lists, starts and cancels ingests of a repository. The caller sees
+//! each [`IngestTicket`] as a job.
 //!
 //! These requests do not wait for a snapshot or for writes, and their answers contain no file names.
 
@@ -8,11 +8,11 @@ use redlatch_brain_model::job::{Job, Jobs};
 use redlatch_brain_model::{BrainAnswer, Confidence};
 
 use super::runtime::{Backend, Runtime};
-use super::schedule::{Kind, Status};
-use super::tickets::{CancelError, Ticket};
+use super::schedule::{JobKind, RepositoryStatus};
+use super::tickets::{CancelError, IngestTicket};
 
 /// The suffix ` (job ID)` for a message, with the oldest job that has not ended. Empty if all jobs have ended.
-pub(super) fn mention(status: &Status) -> String {
+pub(super) fn job_suffix(status: &RepositoryStatus) -> String {
     status.tickets.iter().find(|it| it.is_open()).map(|it| format!(" (job {})", it.id)).unwrap_or_default()
 }
 
@@ -21,7 +21,7 @@ fn unknown(name: &str) -> Failure {
         .hint("list the jobs with `redlatch brain jobs`; the service forgets old jobs, and all jobs at a restart")
 }
 
-fn job_of(ticket: &Ticket, status: &Status, now_ms: u64) -> Job {
+fn job_of(ticket: &IngestTicket, status: &RepositoryStatus, now_ms: u64) -> Job {
     let state = match ticket.verdict {
         Some(verdict) => verdict.word(),
         None if ticket.is_waiting() => "waiting",
@@ -30,7 +30,7 @@ fn job_of(ticket: &Ticket, status: &Status, now_ms: u64) -> Job {
     };
     Job {
         id: ticket.id.to_string(),
-        kind: Kind::Ingest.word().to_owned(),
+        kind: JobKind::Ingest.word().to_owned(),
         state: state.to_owned(),
         caller: ticket.caller.clone(),
         waited_seconds: ticket.waited_ms(now_ms) / 1_000,
@@ -63,10 +63,10 @@ pub(super) fn answer<B: Backend>(
     }
     let status = runtime.status(name);
     let now_ms = runtime.now_ms();
-    let listed = status.tickets.iter().filter(|it| match id {
-        Some(id) => it.id == id,
+    let listed = status.tickets.iter().filter(|ticket| match id {
+        Some(id) => ticket.id == id,
         // List all open jobs, and the ended jobs of the service and of this subject.
-        None => it.is_open() || it.caller.as_deref().is_none_or(|caller| caller == subject),
+        None => ticket.is_open() || ticket.caller.as_deref().is_none_or(|caller| caller == subject),
     });
     let jobs = Vec::from_iter(listed.map(|it| job_of(it, &status, now_ms)));
     let reason = match (id, jobs.first()) {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use redlatch_base::transport::{self, TransportFailure, Link};
+use redlatch_base::transport::{self, Link, TransportFailure};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_graph::IndexedRepository;
 use redlatch_brain_memory::{is_write, receive, sign};
@@ -62,7 +62,7 @@ async fn send(link: &Link, repository: &str, request: &Request, min_revision: u6
     loop {
         let answered = world::timeout(ANSWER_TIMEOUT, brain.ask(asked.clone())).await;
         let answered = answered.unwrap_or_else(|late| Err(Status::deadline_exceeded(late.to_string())));
-        let response = answered.map_err(|it| unreached(&it, is_write(request)))?.into_inner();
+        let response = answered.map_err(|status| failure_without_answer(&status, is_write(request)))?.into_inner();
         let Some(failure) = response.failure else {
             let unreadable = |error| {
                 Failure::new(ExitCode::Error, format!("cannot read the brain's answer: {error}"))
@@ -86,7 +86,7 @@ async fn send(link: &Link, repository: &str, request: &Request, min_revision: u6
 }
 
 /// The failure for a call that got no answer. A write's outcome is then unknown, unless it certainly had no effect.
-fn unreached(status: &Status, is_write: bool) -> Failure {
+fn failure_without_answer(status: &Status, is_write: bool) -> Failure {
     let text = format!("the brain does not answer: {}", transport::status_text(status));
     match (NoAnswer::of(status), transport::classify_failure(status)) {
         (None, TransportFailure::NotTrusted(reason)) => reason.into(),

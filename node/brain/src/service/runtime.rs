@@ -1,9 +1,5 @@
-//! Carries out what `schedule` decides. It runs background *jobs* (load, ingest, checkpoint) on worker threads, and
-//! lets *calls*, the requests of agents and persons, use the snapshots.
-//!
-//! A *brain* is the state for one repository. Its *source* is the repository's address and served paths.
-//! Its *published* snapshot is the index that answers calls now, and each new snapshot gets a higher *generation*
-//! number. Reads run in parallel, but the writes of one brain run one at a time.
+//! Executes what `schedule` decides. It runs loads, ingests and checkpoints on worker threads, and lets the calls of
+//! agents and persons use the snapshots. Reads run in parallel, but the writes of one repository run one at a time.
 //!
 //! Git, parsers and disks are behind [`Backend`], so the simulated world runs this file as it is. The state's lock is
 //! never held while the backend works, so health checks and reads do not wait for a job.
@@ -25,7 +21,10 @@ use redlatch_service::diagnostics::Diagnostics;
 use tokio::sync::Notify;
 
 use super::health::Health;
-use super::schedule::{Access, Action, Job, Kind, Limits, Outcome, Refusal, Schedule, Status, Verdict};
+use super::schedule::{
+    CallAccess, CallRefusal, JobKind, JobOutcome, JobSchedule, JobVerdict, RepositoryStatus, ScheduleAction,
+    ScheduleLimits, ScheduledJob,
+};
 use super::tickets::CancelError;
 
 /// How often deadlines and pauses are compared with the clock.
@@ -43,8 +42,8 @@ pub trait Backend: Send + Sync + 'static {
     /// Whether a snapshot was built for exactly the served paths of this source.
     fn fits(snapshot: &Self::Snapshot, source: &Self::Source) -> bool;
 
-    /// Loads the snapshot of the latest checkpoint, with its generation. `None` if there is no usable checkpoint.
-    fn load(&self, name: &str) -> Result<Option<(Self::Snapshot, u64)>, String>;
+    /// Loads the snapshot of the latest checkpoint. `None` if there is no usable checkpoint.
+    fn load(&self, name: &str) -> Result<Option<NumberedSnapshot<Self::Snapshot>>, String>;
 
     /// Fetches the branch, and builds its snapshot. Returns `None` if `previous` is still up to date.
     ///
@@ -62,38 +61,47 @@ pub trait Backend: Send + Sync + 'static {
     fn checkpoint(&self, name: &str, snapshot: &Self::Snapshot, generation: u64) -> Result<(), String>;
 }
 
-/// What one call reads.
-pub struct Published<B: Backend> {
+/// A snapshot with its generation.
+#[derive(Clone)]
+pub struct NumberedSnapshot<S> {
+    /// The snapshot.
+    pub snapshot: S,
+    /// Rises with each new snapshot of the repository.
+    pub generation: u64,
+}
+
+/// The snapshot that answers one call.
+pub struct PublishedSnapshot<B: Backend> {
     /// The snapshot. It fits the source.
     pub snapshot: Arc<B::Snapshot>,
     /// Its generation.
     pub generation: u64,
-    /// The source.
+    /// The repository's address and served paths.
     pub source: B::Source,
-    /// The state of the brain when the call began to read.
-    pub status: Status,
+    /// The state of the repository when the call began to read.
+    pub status: RepositoryStatus,
 }
 
-/// What the runtime holds for one brain.
-struct Slot<B: Backend> {
+/// What the runtime holds for one repository.
+struct RepositorySlot<B: Backend> {
     /// `None` if the repository is not served.
     source: Option<B::Source>,
-    /// The published snapshot, and its generation.
-    snapshot: Option<(Arc<B::Snapshot>, u64)>,
+    /// The snapshot that answers calls.
+    snapshot: Option<NumberedSnapshot<Arc<B::Snapshot>>>,
     /// Admits waiting writes in the order of their arrival.
     writer: Arc<tokio::sync::Mutex<()>>,
     is_cancelled: Arc<AtomicBool>,
 }
 
-struct State<B: Backend> {
-    schedule: Schedule,
-    slots: BTreeMap<String, Slot<B>>,
+struct RuntimeState<B: Backend> {
+    schedule: JobSchedule,
+    slots: BTreeMap<String, RepositorySlot<B>>,
 }
 
-/// All brains of one process.
+/// All repositories of one process.
 pub struct Runtime<B: Backend> {
     backend: B,
-    state: Mutex<State<B>>,
+    state: Mutex<RuntimeState<B>>,
     health: Health,
     begun: Monotonic,
     /// Wakes [`Runtime::run`].
@@ -103,28 +111,31 @@ pub struct Runtime<B: Backend> {
 }
 
 /// A guard for a call that the schedule has admitted. Dropping it tells the schedule that the call has ended.
-struct Admitted<B: Backend> {
+struct AdmittedCall<B: Backend> {
     runtime: Arc<Runtime<B>>,
     name: String,
-    access: Access,
+    access: CallAccess,
 }
 
-impl<B: Backend> Drop for Admitted<B> {
+impl<B: Backend> Drop for AdmittedCall<B> {
     fn drop(&mut self) {
-        self.runtime.change(|it| it.schedule.leave(&self.name, self.access));
+        self.runtime.change(|state| state.schedule.leave(&self.name, self.access));
     }
 }
 
-/// The result of a job, with the snapshot that it has loaded or built.
-type Ended<B> = Result<(Outcome, Option<<B as Backend>::Snapshot>), String>;
+struct JobOutput<B: Backend> {
+    outcome: JobOutcome,
+    /// The snapshot that the job has loaded or built.
+    snapshot: Option<B::Snapshot>,
+}
 
 impl<B: Backend> Runtime<B> {
-    /// A runtime without brains.
-    pub fn new(backend: B, limits: Limits, diagnostics: &Diagnostics) -> Arc<Runtime<B>> {
-        let schedule = Schedule::new(limits).with_ids_after(world::now_unix_ms());
+    /// A runtime without repositories.
+    pub fn new(backend: B, limits: ScheduleLimits, diagnostics: &Diagnostics) -> Arc<Runtime<B>> {
+        let schedule = JobSchedule::new(limits).with_ids_after(world::now_unix_ms());
         Arc::new(Runtime {
             backend,
-            state: Mutex::new(State { schedule, slots: BTreeMap::new() }),
+            state: Mutex::new(RuntimeState { schedule, slots: BTreeMap::new() }),
             health: Health::new(diagnostics),
             begun: Monotonic::now(),
             has_work: Notify::new(),
@@ -137,12 +148,12 @@ impl<B: Backend> Runtime<B> {
         &self.backend
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<B>> {
+    fn lock(&self) -> MutexGuard<'_, RuntimeState<B>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes the state under its lock, and wakes the loop that advances the schedule.
-    fn change<R>(&self, work: impl FnOnce(&mut State<B>) -> R) -> R {
+    fn change<R>(&self, work: impl FnOnce(&mut RuntimeState<B>) -> R) -> R {
         let result = work(&mut self.lock());
         self.has_work.notify_one();
         result
@@ -156,9 +167,9 @@ impl<B: Backend> Runtime<B> {
     /// Serves exactly these repositories from here on. Once this returns, no call begins to read a snapshot that was
     /// built for other served paths.
     pub fn serve(&self, mut sources: BTreeMap<String, B::Source>) {
-        self.change(|State { schedule, slots }| {
+        self.change(|RuntimeState { schedule, slots }| {
             for name in sources.keys() {
-                slots.entry(name.clone()).or_insert_with(|| Slot {
+                slots.entry(name.clone()).or_insert_with(|| RepositorySlot {
                     source: None,
                     snapshot: None,
                     writer: Arc::default(),
@@ -181,69 +192,71 @@ impl<B: Backend> Runtime<B> {
         self.change(|it| it.schedule.refresh(name));
     }
 
-    /// Asks for an ingest on behalf of a subject. Returns the id of the *ticket* that tracks this request.
-    pub fn request(&self, name: &str, subject: &str) -> Result<u64, Refusal> {
-        self.change(|it| it.schedule.request(name, subject, self.now_ms()))
+    /// Asks for an ingest on behalf of a subject. Returns the id of the ticket that tracks this request.
+    pub fn request(&self, name: &str, subject: &str) -> Result<u64, CallRefusal> {
+        self.change(|state| state.schedule.request(name, subject, self.now_ms()))
     }
 
-    /// Cancels a subject's own ticket: see [`Schedule::cancel`].
+    /// Cancels a subject's own ticket: see [`JobSchedule::cancel`].
     pub fn cancel(&self, name: &str, id: u64, subject: &str) -> Result<(), CancelError> {
-        self.change(|it| it.schedule.cancel(name, id, subject, self.now_ms()))
+        self.change(|state| state.schedule.cancel(name, id, subject, self.now_ms()))
     }
 
-    /// The state of a brain, with its tickets. It needs no snapshot.
-    pub fn status(&self, name: &str) -> Status {
-        self.lock().schedule.brains().get(name).cloned().unwrap_or_default()
+    /// The state of a repository, with its tickets. It needs no snapshot.
+    pub fn status(&self, name: &str) -> RepositoryStatus {
+        self.lock().schedule.repositories().get(name).cloned().unwrap_or_default()
     }
 
-    /// The snapshot that answers now. Unlike a call, this does not load the brain or protect it from eviction.
+    /// The snapshot that answers now. Unlike a call, this does not load the repository or protect it from eviction.
     ///
     /// # Errors
-    /// [`Refusal`] with the reason why there is no such snapshot.
-    pub fn published(&self, name: &str) -> Result<Published<B>, Refusal> {
+    /// [`CallRefusal`] with the reason why there is no such snapshot.
+    pub fn published(&self, name: &str) -> Result<PublishedSnapshot<B>, CallRefusal> {
         let state = self.lock();
-        let slot = state.slots.get(name).ok_or(Refusal::NotServed)?;
-        let status = state.schedule.brains().get(name).ok_or(Refusal::NotServed)?;
-        let source = slot.source.clone().ok_or(Refusal::NotServed)?;
-        match slot.snapshot.clone().filter(|(snapshot, _)| B::fits(snapshot, &source)) {
-            Some((snapshot, generation)) => Ok(Published { snapshot, generation, source, status: status.clone() }),
-            None if status.is_failing => Err(Refusal::Failing),
-            None => Err(Refusal::Building),
+        let slot = state.slots.get(name).ok_or(CallRefusal::NotServed)?;
+        let status = state.schedule.repositories().get(name).ok_or(CallRefusal::NotServed)?;
+        let source = slot.source.clone().ok_or(CallRefusal::NotServed)?;
+        match slot.snapshot.clone().filter(|it| B::fits(&it.snapshot, &source)) {
+            Some(NumberedSnapshot { snapshot, generation }) => {
+                Ok(PublishedSnapshot { snapshot, generation, source, status: status.clone() })
+            }
+            None if status.is_failing => Err(CallRefusal::Failing),
+            None => Err(CallRefusal::Building),
         }
     }
 
-    async fn wait_for_snapshot(&self, name: &str) -> Result<Published<B>, Refusal> {
+    async fn wait_for_snapshot(&self, name: &str) -> Result<PublishedSnapshot<B>, CallRefusal> {
         let published = async {
             loop {
                 let changed = self.has_changed.notified();
                 match self.published(name) {
-                    Err(Refusal::Building) => changed.await,
+                    Err(CallRefusal::Building) => changed.await,
                     other => return other,
                 }
             }
         };
-        world::timeout(SNAPSHOT_WAIT, published).await.unwrap_or(Err(Refusal::Building))
+        world::timeout(SNAPSHOT_WAIT, published).await.unwrap_or(Err(CallRefusal::Building))
     }
 
-    /// Runs `work` on the published snapshot. Writes of one brain run one after the other.
+    /// Runs `work` on the published snapshot. Writes of one repository run one after the other.
     ///
     /// # Errors
-    /// [`Refusal`]. Then `work` has not run.
+    /// [`CallRefusal`]. Then `work` has not run.
     pub async fn call<R: Send + 'static>(
         self: &Arc<Self>,
         name: &str,
-        access: Access,
-        work: impl FnOnce(&B, &Published<B>) -> R + Send + 'static,
-    ) -> Result<R, Refusal> {
-        let writer = self.change(|it| {
-            let slot = it.slots.get(name).ok_or(Refusal::NotServed)?;
-            it.schedule.enter(name, access).map(|()| Arc::clone(&slot.writer))
+        access: CallAccess,
+        work: impl FnOnce(&B, &PublishedSnapshot<B>) -> R + Send + 'static,
+    ) -> Result<R, CallRefusal> {
+        let writer = self.change(|state| {
+            let slot = state.slots.get(name).ok_or(CallRefusal::NotServed)?;
+            state.schedule.enter(name, access).map(|()| Arc::clone(&slot.writer))
         })?;
-        let admitted = Admitted { runtime: Arc::clone(self), name: name.to_owned(), access };
+        let admitted = AdmittedCall { runtime: Arc::clone(self), name: name.to_owned(), access };
         let wait = self.health.begin_wait(access);
         let writer_guard = match access {
-            Access::Write => Some(writer.lock_owned().await),
-            Access::Read => None,
+            CallAccess::Write => Some(writer.lock_owned().await),
+            CallAccess::Read => None,
         };
         let published = self.wait_for_snapshot(name).await?;
         drop(wait);
@@ -266,64 +279,64 @@ impl<B: Backend> Runtime<B> {
 
     /// Cancels the jobs, and waits for their end. Call it after [`Runtime::run`] is dropped.
     pub async fn drain(&self) {
-        self.lock().slots.values().for_each(|it| it.is_cancelled.store(true, Ordering::Relaxed));
+        self.lock().slots.values().for_each(|slot| slot.is_cancelled.store(true, Ordering::Relaxed));
         loop {
             let changed = self.has_changed.notified();
-            if self.lock().schedule.brains().values().all(|it| it.job.is_none()) {
+            if self.lock().schedule.repositories().values().all(|it| it.job.is_none()) {
                 return;
             }
             changed.await;
         }
     }
 
-    /// Carries out the actions that the schedule has due now, and updates the metrics.
+    /// Executes the actions that the schedule has due now, and updates the metrics.
     fn advance(self: &Arc<Self>) {
         let mut state = self.lock();
         let now_ms = self.now_ms();
         for action in state.schedule.advance(now_ms) {
-            let (Action::Start(Job { brain, .. }) | Action::Cancel(brain) | Action::Evict(brain)) = &action;
-            if let (Action::Start(_), Some(status)) = (&action, state.schedule.brains().get(brain)) {
+            let (ScheduleAction::Start(ScheduledJob { repository, .. })
+            | ScheduleAction::Cancel(repository)
+            | ScheduleAction::Evict(repository)) = &action;
+            if let (ScheduleAction::Start(_), Some(status)) = (&action, state.schedule.repositories().get(repository)) {
                 self.health.count_waits(status, now_ms);
             }
-            let Some(slot) = state.slots.get_mut(brain) else {
+            let Some(slot) = state.slots.get_mut(repository) else {
                 continue;
             };
             match action {
-                Action::Start(job) => self.start(job, slot),
-                Action::Cancel(_) => slot.is_cancelled.store(true, Ordering::Relaxed),
-                Action::Evict(_) => slot.snapshot = None,
+                ScheduleAction::Start(job) => self.start(job, slot),
+                ScheduleAction::Cancel(_) => slot.is_cancelled.store(true, Ordering::Relaxed),
+                ScheduleAction::Evict(_) => slot.snapshot = None,
             }
         }
-        self.health.show(state.schedule.brains(), now_ms);
+        self.health.update(state.schedule.repositories(), now_ms);
     }
 
-    fn start(self: &Arc<Self>, job: Job, slot: &mut Slot<B>) {
+    fn start(self: &Arc<Self>, job: ScheduledJob, slot: &mut RepositorySlot<B>) {
         slot.is_cancelled = Arc::default();
         let source = slot.source.clone();
         let snapshot = slot.snapshot.clone();
         let is_cancelled = Arc::clone(&slot.is_cancelled);
         let runtime = Arc::clone(self);
-        let name = job.brain.clone();
+        let name = job.repository.clone();
         let kind = job.kind;
-        let work = world::blocking(move || -> Ended<B> {
+        let work = world::blocking(move || -> Result<JobOutput<B>, String> {
             let backend = &runtime.backend;
             match (kind, source, snapshot) {
-                (Kind::Load, ..) => {
-                    let (snapshot, generation) = backend.load(&name)?.unzip();
-                    Ok((Outcome::Loaded(generation), snapshot))
+                (JobKind::Load, ..) => {
+                    let loaded = backend.load(&name)?;
+                    let outcome = JobOutcome::Loaded(loaded.as_ref().map(|it| it.generation));
+                    Ok(JobOutput { outcome, snapshot: loaded.map(|it| it.snapshot) })
                 }
-                (Kind::Ingest, Some(source), previous) => {
-                    let built = backend.ingest(
-                        &name,
-                        &source,
-                        previous.as_ref().map(|(snapshot, _)| &**snapshot),
-                        &is_cancelled,
-                    )?;
-                    Ok((built.as_ref().map_or(Outcome::Unchanged, |_| Outcome::Ingested), built))
+                (JobKind::Ingest, Some(source), previous) => {
+                    let built =
+                        backend.ingest(&name, &source, previous.as_ref().map(|it| &*it.snapshot), &is_cancelled)?;
+                    let outcome = built.as_ref().map_or(JobOutcome::Unchanged, |_| JobOutcome::Ingested);
+                    Ok(JobOutput { outcome, snapshot: built })
                 }
-                (Kind::Checkpoint, _, Some((snapshot, generation))) => {
+                (JobKind::Checkpoint, _, Some(NumberedSnapshot { snapshot, generation })) => {
                     backend.checkpoint(&name, &snapshot, generation)?;
-                    Ok((Outcome::Saved, None))
+                    Ok(JobOutput { outcome: JobOutcome::Saved, snapshot: None })
                 }
                 _ => Err("the job has no input".to_owned()),
             }
@@ -336,23 +349,29 @@ impl<B: Backend> Runtime<B> {
     }
 
     /// Reports a job's result to the schedule, and publishes the job's snapshot if the schedule accepts it.
-    fn finish(&self, job: &Job, ended: Ended<B>) {
-        let (outcome, snapshot) = ended.unwrap_or_else(|error| {
-            tracing::warn!(job = job.id, kind = job.kind.word(), repository = job.brain, error, "a job has failed");
-            (Outcome::Failed, None)
+    fn finish(&self, job: &ScheduledJob, ended: Result<JobOutput<B>, String>) {
+        let JobOutput { outcome, snapshot } = ended.unwrap_or_else(|error| {
+            tracing::warn!(
+                job = job.id,
+                kind = job.kind.word(),
+                repository = job.repository,
+                error,
+                "a job has failed"
+            );
+            JobOutput { outcome: JobOutcome::Failed, snapshot: None }
         });
         let verdict = self.change(|state| {
             let verdict = state.schedule.finish(job, outcome, self.now_ms());
-            if let (Verdict::Publish(generation), Some(slot)) = (verdict, state.slots.get_mut(&job.brain)) {
-                slot.snapshot = snapshot.map(|it| (Arc::new(it), generation));
+            if let (JobVerdict::Publish(generation), Some(slot)) = (verdict, state.slots.get_mut(&job.repository)) {
+                slot.snapshot = snapshot.map(|snapshot| NumberedSnapshot { snapshot: Arc::new(snapshot), generation });
             }
             verdict
         });
-        if let Verdict::Publish(generation) = verdict {
+        if let JobVerdict::Publish(generation) = verdict {
             tracing::info!(
                 job = job.id,
                 kind = job.kind.word(),
-                repository = job.brain,
+                repository = job.repository,
                 generation,
                 "published a snapshot"
             );

@@ -1,5 +1,4 @@
-//! Starts, runs and stops the brain's service. It implements the trait `Service` for the *shell*: the common code of
-//! all redlatch services, which handles the command line, the configuration, logs and diagnostics.
+//! Starts, runs and stops the brain's service. [`shell`] handles its command line, configuration, logs and diagnostics.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -20,13 +19,13 @@ use redlatch_service::shell::{self, HostResources, Service, ShellSettings};
 use redlatch_service::store::DataFolder;
 use redlatch_types::records::Genesis;
 
-use super::backend::Disk;
+use super::backend::DiskBackend;
 use super::config::BrainConfig;
 use super::gardener;
-use super::listener::Listener;
+use super::listener::BrainEndpoint;
 use super::runtime::Runtime;
-use super::schedule::Limits;
-use super::watch::Watch;
+use super::schedule::ScheduleLimits;
+use super::watch::FactsWatcher;
 
 /// How often changed records are copied to the backup.
 const BACKUP_INTERVAL: Duration = Duration::from_secs(10);
@@ -45,26 +44,31 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> std::process::Exit
 
 struct BrainService;
 
-struct Process {
-    runtime: Arc<Runtime<Disk>>,
-    watch: Watch,
+struct BrainFiles {
+    genesis: Genesis,
+    credentials: Credentials,
+}
+
+struct BrainProcess {
+    runtime: Arc<Runtime<DiskBackend>>,
+    watch: FactsWatcher,
     socket: transport::Listener,
-    listener: Listener,
-    backup: Backup,
+    listener: BrainEndpoint,
+    backup: BackupTask,
     client: Client,
     readiness: Readiness,
     _data: DataFolder,
 }
 
 /// Copies the records to the backup folder, and reports a failure.
-struct Backup {
+struct BackupTask {
     folder: PathBuf,
     condition: Condition,
     failing: Gauge,
 }
 
-impl Backup {
-    async fn update(&self, runtime: &Arc<Runtime<Disk>>) {
+impl BackupTask {
+    async fn update(&self, runtime: &Arc<Runtime<DiskBackend>>) {
         if is_unset(&self.folder) {
             return self.condition.met();
         }
@@ -78,7 +82,7 @@ impl Backup {
         }
     }
 
-    async fn run(&self, runtime: &Arc<Runtime<Disk>>) {
+    async fn run(&self, runtime: &Arc<Runtime<DiskBackend>>) {
         loop {
             self.update(runtime).await;
             world::sleep(BACKUP_INTERVAL).await;
@@ -92,8 +96,8 @@ impl Service for BrainService {
     const EXAMPLE_SETTING: &'static str = "workers=4";
 
     type Config = BrainConfig;
-    type Files = (Genesis, Credentials);
-    type Process = Process;
+    type Files = BrainFiles;
+    type Process = BrainProcess;
 
     fn settings(config: &BrainConfig) -> ShellSettings<'_> {
         ShellSettings { logs: &config.logs, diagnostics: config.listen.diagnostics }
@@ -125,7 +129,7 @@ impl Service for BrainService {
         if identity.role != Role::Brain {
             return usage(format!("the certificate is that of {}, and not of a brain", identity.short()));
         }
-        Ok((genesis, credentials))
+        Ok(BrainFiles { genesis, credentials })
     }
 
     fn flaws(config: &BrainConfig, _: &Self::Files) -> Vec<Flaw> {
@@ -133,21 +137,21 @@ impl Service for BrainService {
     }
 
     fn credentials(files: &Self::Files) -> &Credentials {
-        &files.1
+        &files.credentials
     }
 
     async fn start(
         config: BrainConfig,
-        (genesis, credentials): Self::Files,
+        BrainFiles { genesis, credentials }: Self::Files,
         diagnostics: Diagnostics,
         _: &Condition,
-    ) -> Result<Process, Failure> {
+    ) -> Result<BrainProcess, Failure> {
         let data = DataFolder::open(&config.data)?;
         let folder = config.data.clone();
         let parsers = crate::parsers();
-        let mut disk = world::blocking(move || Disk::open(&folder, parsers)).await?;
+        let mut disk = world::blocking(move || DiskBackend::open(&folder, parsers)).await?;
         disk.stores.quota_bytes = config.quota_bytes;
-        let limits = Limits {
+        let limits = ScheduleLimits {
             workers: config.workers,
             queue: config.queue,
             loaded_max: config.loaded_max,
@@ -157,31 +161,32 @@ impl Service for BrainService {
         let limits = transport::Limits { calls_per_caller_max: CALLS_PER_CALLER_MAX, ..transport::Limits::default() };
         let roles = [Role::Client, Role::Operator, Role::Runner];
         let socket = transport::Listener::bind(config.listen.clients, &credentials, &roles, limits).await?;
-        let client = Client::of_files(config.client(), genesis, credentials).map_err(|it| Failure {
-            code: it.code,
-            text: it.text,
-            hint: it.hint,
+        let client = Client::of_files(config.client(), genesis, credentials).map_err(|failure| Failure {
+            code: failure.code,
+            text: failure.text,
+            hint: failure.hint,
         })?;
         let readiness = diagnostics.readiness.clone();
         let organism = readiness.condition("organism", "not asked yet");
-        let (watch, asker) = Watch::new(&client, Arc::clone(&runtime), organism, BuildAlarm::new(&diagnostics));
-        let backup = Backup {
+        let (watch, facts_handle) =
+            FactsWatcher::new(&client, Arc::clone(&runtime), organism, BuildAlarm::new(&diagnostics));
+        let backup = BackupTask {
             folder: config.backup,
             condition: readiness.condition_of(readiness.routines().add(BACKUP_PLAN, ""), "not copied yet"),
             failing: diagnostics.metrics.gauge(BACKUP_FAILING, "1 if the last backup has failed.", &[]),
         };
-        let listener = Listener { runtime: Arc::clone(&runtime), asker, metrics: diagnostics.metrics };
+        let listener = BrainEndpoint { runtime: Arc::clone(&runtime), facts_handle, metrics: diagnostics.metrics };
         tracing::info!(address = %config.listen.clients, "running");
-        Ok(Process { runtime, watch, socket, listener, backup, client, readiness, _data: data })
+        Ok(BrainProcess { runtime, watch, socket, listener, backup, client, readiness, _data: data })
     }
 
-    async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
-        let Process { runtime, watch, socket, listener, backup, client, readiness, _data } = process;
-        let asker = listener.asker.clone();
+    async fn run(process: BrainProcess, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
+        let BrainProcess { runtime, watch, socket, listener, backup, client, readiness, _data } = process;
+        let facts_handle = listener.facts_handle.clone();
         let ended = tokio::select! {
             biased;
             ended = transport::serve(socket, listener.routes(), stop) => ended,
-            () = gardener::run(&runtime, &asker, &readiness) => Ok(()),
+            () = gardener::run(&runtime, &facts_handle, &readiness) => Ok(()),
             never = Box::pin(keep_reporting(readiness.routines(), |it| client.send_report(it))) => never,
             _ = async { futures::join!(Arc::clone(&runtime).run(), Box::pin(watch.run()), backup.run(&runtime)) } => Ok(()),
         };

@@ -1,9 +1,8 @@
-//! The *watch* is the service's task that reads the organism's *facts* (served paths, subjects, missions) from the
-//! nodes.
-//! It reads them before each answer, and otherwise once a second. It also asks for an ingest when a branch has moved.
+//! Reads the served paths, subjects and missions from the nodes: before each answer, and otherwise once a second. It
+//! also asks for an ingest when a branch has moved.
 //!
-//! A call gets facts from a read that began after its arrival. So a revocation or narrower paths hold for the next answer,
-//! and nothing is answered without a majority of the nodes. Calls that arrive together share one read.
+//! A call gets facts from a read that began after its arrival. So a revocation or narrower paths hold for the next
+//! answer, and nothing is answered without a majority of the nodes. Calls that arrive together share one read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,9 +16,9 @@ use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::Condition;
 use tokio::sync::{mpsc, oneshot};
 
-use super::backend::{Disk, Source};
+use super::backend::{DiskBackend, IngestSource};
 use super::runtime::Runtime;
-use crate::organism::{Facts, Reader, journal_head};
+use crate::organism::{FactsReader, JournalFacts, landed_tip};
 
 /// How often the facts are read without a call.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,73 +33,78 @@ const FETCH_INTERVAL: Duration = Duration::from_secs(60);
 const WAITING_MAX: usize = 256;
 
 /// The result of one read from the nodes.
-pub(super) struct Current {
-    pub(super) facts: Facts,
+pub(super) struct CurrentFacts {
+    pub(super) facts: JournalFacts,
     /// By repository: the commit that the journal has on the default branch.
     pub(super) landed: BTreeMap<String, String>,
 }
 
-type Reply = oneshot::Sender<Arc<Current>>;
+type FactsReply = oneshot::Sender<Arc<CurrentFacts>>;
 
-/// The handle with which a call asks the [`Watch`] for current facts.
+/// The handle with which a call asks the [`FactsWatcher`] for current facts.
 #[derive(Clone)]
-pub(super) struct Asker(mpsc::Sender<Reply>);
+pub(super) struct FactsHandle(mpsc::Sender<FactsReply>);
 
-impl Asker {
+impl FactsHandle {
     /// Waits for the next read, and returns its result. `None` if the nodes have not confirmed the facts.
-    pub(super) async fn current(&self) -> Option<Arc<Current>> {
+    pub(super) async fn current(&self) -> Option<Arc<CurrentFacts>> {
         let (reply, current) = oneshot::channel();
         self.0.send(reply).await.ok()?;
         current.await.ok()
     }
 }
 
-/// What the watch knows about a default branch.
-struct Branch {
-    /// The journal's position and the ref for which `landed` was looked up. While both stay the same, `landed` is
-    /// current.
-    asked: (u64, String),
+struct WatchedBranch {
+    /// `landed` is current while the lookup would be the same.
+    last_lookup: TipLookup,
     /// The commit that the journal has on the branch.
     landed: Option<String>,
-    /// When the watch last asked for an ingest.
+    /// When the watcher last asked for an ingest.
     refreshed: Monotonic,
 }
 
-pub(super) struct Watch {
-    client: Client,
-    reader: Reader,
-    runtime: Arc<Runtime<Disk>>,
-    condition: Condition,
-    build_alarm: BuildAlarm,
-    waiting: mpsc::Receiver<Reply>,
-    branches: BTreeMap<String, Branch>,
+/// The journal's position and the ref for which a tip is looked up.
+#[derive(Default, PartialEq)]
+struct TipLookup {
+    position: u64,
+    reference: String,
 }
 
-impl Watch {
+pub(super) struct FactsWatcher {
+    client: Client,
+    reader: FactsReader,
+    runtime: Arc<Runtime<DiskBackend>>,
+    condition: Condition,
+    build_alarm: BuildAlarm,
+    waiting: mpsc::Receiver<FactsReply>,
+    branches: BTreeMap<String, WatchedBranch>,
+}
+
+impl FactsWatcher {
     pub(super) fn new(
         client: &Client,
-        runtime: Arc<Runtime<Disk>>,
+        runtime: Arc<Runtime<DiskBackend>>,
         condition: Condition,
         build_alarm: BuildAlarm,
-    ) -> (Watch, Asker) {
-        let (asker, waiting) = mpsc::channel(WAITING_MAX);
+    ) -> (FactsWatcher, FactsHandle) {
+        let (facts_handle, waiting) = mpsc::channel(WAITING_MAX);
         let client = client.with_deadline(NODES_TIMEOUT);
         (
-            Watch {
+            FactsWatcher {
                 client,
-                reader: Reader::default(),
+                reader: FactsReader::default(),
                 runtime,
                 condition,
                 build_alarm,
                 waiting,
                 branches: BTreeMap::new(),
             },
-            Asker(asker),
+            FactsHandle(facts_handle),
         )
     }
 
     pub(super) async fn run(mut self) {
-        let mut replies: Vec<Reply> = Vec::new();
+        let mut replies: Vec<FactsReply> = Vec::new();
         loop {
             match self.read().await {
                 Ok(current) => {
@@ -108,7 +112,7 @@ impl Watch {
                     let current = Arc::new(current);
                     replies
                         .drain(..)
-                        .for_each(|it| it.send(Arc::clone(&current)).ignore("the receiver has stopped waiting"));
+                        .for_each(|reply| reply.send(Arc::clone(&current)).ignore("the receiver has stopped waiting"));
                 }
                 Err(reason) => {
                     self.condition.unmet(reason);
@@ -116,30 +120,29 @@ impl Watch {
                     replies.clear();
                 }
             }
-            // `recv_many` returns 0 at once if every `Asker` is dropped. Sleep then, or this loop would spin.
+            // `recv_many` returns 0 at once if every `FactsHandle` is dropped. Sleep then, or this loop would spin.
             if world::timeout(POLL_INTERVAL, self.waiting.recv_many(&mut replies, WAITING_MAX)).await == Ok(0) {
                 world::sleep(POLL_INTERVAL).await;
             }
         }
     }
 
-    async fn read(&mut self) -> Result<Current, String> {
+    async fn read(&mut self) -> Result<CurrentFacts, String> {
         let client = self.client.for_call().await.map_err(|it| it.text)?;
         if let Some(warning) = self.build_alarm.update(client.rosters().roster()) {
             tracing::warn!("{warning}");
         }
         let facts = self.reader.read(&self.client).await.map_err(|it| it.text)?;
         self.runtime.backend().position.store(facts.position, Ordering::Relaxed);
-        let sources = facts
-            .repositories
-            .iter()
-            .map(|(name, it)| (name.clone(), Source { url: it.url.clone(), paths: it.paths.clone() }));
+        let sources = facts.repositories.iter().map(|(name, served)| {
+            (name.clone(), IngestSource { url: served.url.clone(), paths: served.paths.clone() })
+        });
         self.runtime.serve(sources.collect());
         let mut landed = BTreeMap::new();
         for name in facts.repositories.keys() {
             landed.extend(self.follow(name, facts.position).await?.map(|it| (name.clone(), it)));
         }
-        Ok(Current { facts, landed })
+        Ok(CurrentFacts { facts, landed })
     }
 
     /// Returns the commit that the journal has on the default branch of the repository `name`. Asks for an ingest if a
@@ -149,17 +152,17 @@ impl Watch {
         let Some(reference) = self.runtime.backend().branch(name) else {
             return Ok(None);
         };
-        let first = || Branch { asked: Default::default(), landed: None, refreshed: Monotonic::now() };
+        let first = || WatchedBranch { last_lookup: TipLookup::default(), landed: None, refreshed: Monotonic::now() };
         let branch = self.branches.entry(name.to_owned()).or_insert_with(first);
-        let asked = (position, reference);
+        let lookup = TipLookup { position, reference };
         let landed_before = branch.landed.clone();
-        if branch.asked != asked {
-            branch.landed = journal_head(&self.client, name, &asked.1).await.map_err(|it| it.text)?;
-            branch.asked = asked;
+        if branch.last_lookup != lookup {
+            branch.landed = landed_tip(&self.client, name, &lookup.reference).await.map_err(|it| it.text)?;
+            branch.last_lookup = lookup;
         }
         // Without a snapshot in memory, there is no interval, and so no regular fetch.
-        let interval = self.runtime.published(name).ok().map(|it| match &branch.landed {
-            Some(landed) if *landed != it.snapshot.snapshot.commit().to_string() => LAGGING_INTERVAL,
+        let interval = self.runtime.published(name).ok().map(|published| match &branch.landed {
+            Some(landed) if *landed != published.snapshot.snapshot.commit().to_string() => LAGGING_INTERVAL,
             _ => FETCH_INTERVAL,
         });
         if branch.landed != landed_before || interval.is_some_and(|it| branch.refreshed.elapsed() >= it) {

@@ -1,12 +1,10 @@
-//! Reduces the evidence for a question to the two numbers that decide the verdict of `seek`.
-//!
-//! The *support* says how likely the question is about this repository, and too little support gives `abstain`.
-//! The *confidence* says how likely one of the best files is right, and enough confidence gives `act`.
+//! Computes the [`Odds`] that decide the verdict of `seek`: whether the question is about this repository (`support`,
+//! too little gives `abstain`), and whether one of the best files is right (`confidence`, enough gives `act`).
 //!
 //! Both numbers are log odds in thousandths. The constants in their formulas come from logistic regressions on the
 //! benchmark's training repositories.
 
-use super::{BEST_FILES, Evidence, Name, ONE, Term, log2, rarity};
+use super::{BEST_FILES, ONE, QuestionName, QuestionTerm, SearchEvidence, log2, rarity};
 use crate::calibration::{Odds, SHORT_HISTORY};
 use crate::snapshot::FileId;
 use crate::words;
@@ -25,32 +23,32 @@ const COMMON_TERMS: &str = "access action ad add after all allow api app argumen
     unus up updat use valu variabl version warn work";
 
 /// Odds that pass every threshold if `is_true`, and otherwise fail every threshold.
-fn certainly(is_true: bool) -> i64 {
+fn certain_odds(is_true: bool) -> i64 {
     if is_true { i64::MAX } else { i64::MIN }
 }
 
 /// The square root of a count that is at least one, as a fixed-point number.
-fn root(count: usize) -> u64 {
+fn square_root(count: usize) -> u64 {
     (count.max(1) as u64 * ONE * ONE).isqrt()
 }
 
-impl Evidence {
+impl SearchEvidence {
     /// Whether no file has this word.
-    pub(crate) fn is_unknown(&self, name: &Name) -> bool {
+    pub(crate) fn is_unknown(&self, name: &QuestionName) -> bool {
         let whole = words::terms(&name.text).pop();
-        self.terms.iter().any(|it| Some(&it.text) == whole.as_ref() && it.files.is_empty())
+        self.terms.iter().any(|term| Some(&term.text) == whole.as_ref() && term.files.is_empty())
     }
 
     /// A name of the question that only this file defines.
-    pub(crate) fn unique_name(&self, file: FileId) -> Option<&Name> {
-        self.names.iter().find(|it| it.is_certain && it.definitions == [file])
+    pub(crate) fn unique_name(&self, file: FileId) -> Option<&QuestionName> {
+        self.names.iter().find(|name| name.is_certain && name.definitions == [file])
     }
 
     /// Computes the support and the confidence for the files in `ranked`, which are ordered best first.
     pub(crate) fn odds(&self, ranked: &[(FileId, u32)]) -> Odds {
         // Abstain if the question has only names that no file contains, such as a removed function. Old commits and the
         // parts of such a name still match some files, but those matches would mislead.
-        let is_removed = self.names.iter().all(|it| it.is_certain && self.is_unknown(it));
+        let is_removed = self.names.iter().all(|name| name.is_certain && self.is_unknown(name));
         let Some(&(first, score)) = ranked.first().filter(|_| !is_removed) else {
             return Odds { support: i64::MIN, confidence: i64::MIN, is_unique: false };
         };
@@ -60,7 +58,7 @@ impl Evidence {
         let score = u64::from(score) / 100;
         let support = self.support(&best, score, coverage);
         let confidence = if self.names.len() <= LOOKUP_WORDS_MAX {
-            certainly(is_unique)
+            certain_odds(is_unique)
         } else {
             ((377 * score + 245 * self.signals[first].defines).cast_signed() + 61 * support.min(4_000)) / 100 - 3_760
         };
@@ -69,7 +67,7 @@ impl Evidence {
         let support = if coverage == ONE || is_unique {
             i64::MAX
         } else if self.commits < SHORT_HISTORY {
-            certainly(self.fits_young_repository(first, coverage))
+            certain_odds(self.fits_young_repository(first, coverage))
         } else {
             support
         };
@@ -78,7 +76,7 @@ impl Evidence {
 
     /// Roughly how many terms the question shares with the most similar commit subject, as a fixed-point number.
     fn shared_terms(&self) -> u64 {
-        (self.precedent * self.terms.len() as u64).min(12 * ONE)
+        (self.best_subject_share * self.terms.len() as u64).min(12 * ONE)
     }
 
     /// The fitted formula for the support. `score` is that of the first file, and `coverage` is the largest share of
@@ -89,19 +87,23 @@ impl Evidence {
     /// with the length of the question.
     fn support(&self, best: &[FileId], score: u64, coverage: u64) -> i64 {
         let count = self.terms.len();
-        let specific: Vec<&Term> =
+        let specific: Vec<&QuestionTerm> =
             self.terms.iter().filter(|term| COMMON_TERMS.split(' ').all(|it| it != term.text)).collect();
-        let pooled =
-            |value: fn(&Term) -> u64| specific.iter().copied().map(value).sum::<u64>() * ONE / root(specific.len());
-        let topical = pooled(|it| log2(ONE + ONE * it.recent_commits as u64));
-        let unknown = pooled(|it| ONE * u64::from(it.files.is_empty()));
+        let pooled = |value: fn(&QuestionTerm) -> u64| {
+            specific.iter().copied().map(value).sum::<u64>() * ONE / square_root(specific.len())
+        };
+        let topical = pooled(|term| log2(ONE + ONE * term.recent_commits as u64));
+        let unknown = pooled(|term| ONE * u64::from(term.files.is_empty()));
         let named_by = |file| self.terms.iter().filter(|it| it.named.contains(file)).map(|it| it.rarity).sum::<u64>();
         let named = best.iter().map(named_by).max().unwrap_or(0) * ONE / log2(ONE * self.signals.len() as u64).max(ONE);
         let covered = coverage * log2(ONE * count as u64) / ONE;
-        let gain =
-            85 * self.shared_terms() + 244 * score + 84 * covered + 69 * topical + 202 * named * ONE / root(count);
+        let gain = 85 * self.shared_terms()
+            + 244 * score
+            + 84 * covered
+            + 69 * topical
+            + 202 * named * ONE / square_root(count);
         // The penalty for length stops at 16 terms: few subjects are longer, so the fit has no data beyond that.
-        let loss = 150 * unknown + 123 * root(count.min(16));
+        let loss = 150 * unknown + 123 * square_root(count.min(16));
         (gain.cast_signed() - loss.cast_signed()) / 100 - 2_890
     }
 
@@ -110,9 +112,9 @@ impl Evidence {
     /// Such a repository lacks many ordinary words. So it is enough that half of the terms are known, if the question
     /// also names the `first` file or one of its symbols. Otherwise a simpler formula for the support decides.
     fn fits_young_repository(&self, first: FileId, coverage: u64) -> bool {
-        let unknown = self.terms.iter().filter(|it| it.files.is_empty() && it.recent_commits == 0).count() as u64;
+        let unknown = self.terms.iter().filter(|term| term.files.is_empty() && term.recent_commits == 0).count() as u64;
         let is_named = self.signals[first].defines + self.signals[first].file_name > 0;
-        let is_defined = self.names.iter().any(|it| it.is_certain && !it.definitions.is_empty());
+        let is_defined = self.names.iter().any(|name| name.is_certain && !name.definitions.is_empty());
         let in_paths: u64 = self.terms.iter().filter(|it| it.is_in_path).map(|it| it.rarity).sum();
         let in_paths = (in_paths * ONE / rarity(1, self.signals.len()).max(1)).min(3 * ONE);
         let support = 27 * coverage + 14 * self.shared_terms() + 24 * ONE * u64::from(is_defined) + 8 * in_paths;

@@ -5,7 +5,7 @@
 //! unknown words.
 
 use crate::error::Error;
-use crate::snapshot::{Field, Snapshot};
+use crate::snapshot::{IndexField, Snapshot};
 use crate::words::{is_unspaced, runs};
 
 /// The letters of Chinese question words and particles.
@@ -32,9 +32,11 @@ fn cut<'a>(snapshot: &Snapshot, sentence: &'a str) -> Result<Vec<&'a str>, Error
     let starts: Vec<usize> = sentence.char_indices().map(|(at, _)| at).chain([sentence.len()]).collect();
     let mut known: Vec<(usize, usize)> = Vec::new();
     // Three consecutive offsets enclose one pair of letters.
-    for (start, end) in starts.windows(3).map(|it| (it[0], it[2])) {
+    for (start, end) in starts.windows(3).map(|offsets| (offsets[0], offsets[2])) {
         let pair = &sentence[start..end];
-        if snapshot.postings(Field::Text, pair)?.is_empty() && snapshot.postings(Field::Path, pair)?.is_empty() {
+        if snapshot.postings(IndexField::Text, pair)?.is_empty()
+            && snapshot.postings(IndexField::Path, pair)?.is_empty()
+        {
             continue;
         }
         // A pair that overlaps the previous stretch extends that stretch.
@@ -56,7 +58,7 @@ fn cut<'a>(snapshot: &Snapshot, sentence: &'a str) -> Result<Vec<&'a str>, Error
 /// The words in a text that the index does not know. Question words are left out. So are Hiragana and single letters,
 /// because they are mostly particles and endings.
 fn unknown_words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|it| matches!(it, '\u{3040}'..='\u{309f}') || STOP_LETTERS.contains(it))
+    text.split(|letter| matches!(letter, '\u{3040}'..='\u{309f}') || STOP_LETTERS.contains(letter))
         .filter(|it| it.chars().count() > 1)
 }
 

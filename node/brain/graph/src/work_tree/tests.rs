@@ -8,7 +8,7 @@ use redlatch_brain_model::Impact;
 
 use super::*;
 use crate::testing::{Project, git};
-use crate::{SnapshotCache, PermittedPaths, IngestPlan, View};
+use crate::{IngestPlan, PermittedPaths, SnapshotCache, View};
 
 const RETRY: &str = "def pause_for():\n    return 1\n";
 const CALLER: &str = "from retry import pause_for\npause_for()\n";
@@ -25,13 +25,18 @@ fn read(top: &Path) -> WorkTree {
 fn impact(top: &Path, target: &str) -> BrainAnswer {
     let (tree, extractor) = (read(top), &InProcessExtractor);
     let (repository, commit) = (tree.repository(), tree.commit().unwrap());
-    let plan =
-        IngestPlan { commit, paths: &PermittedPaths::all(), previous: None, extractor, progress: &|_| ControlFlow::Continue(()) };
+    let plan = IngestPlan {
+        commit,
+        paths: &PermittedPaths::all(),
+        previous: None,
+        extractor,
+        progress: &|_| ControlFlow::Continue(()),
+    };
     let cached = SnapshotCache::new(&top.join("cache")).get(repository, &plan).unwrap();
     let view = View { repository, snapshot: &cached.snapshot, generation: cached.generation, extractor };
     let request = Impact { target: tree.change(target), limit: None };
     let mut answer = view.impact(&request).unwrap();
-    tree.qualify(&Request::Impact(request), &mut answer);
+    tree.add_warnings(&Request::Impact(request), &mut answer);
     answer
 }
 
@@ -108,7 +113,7 @@ fn reads_a_linked_sparse_work_tree_with_a_submodule_and_a_conflict() {
     git(&top.join("module"), &["commit", "--quiet", "--allow-empty", "--message", "Move"]);
     write(top, &[("a.txt", "<<<<<<<")]);
     let tree = read(top);
-    assert_eq!(tree.paths(), ["a.txt", "far/b.txt", "module"], "{:?}", tree.gap);
+    assert_eq!(tree.paths(), ["a.txt", "far/b.txt", "module"], "{:?}", tree.unread_warning);
     assert_eq!(tree.conflicts, ["a.txt"]);
 }
 

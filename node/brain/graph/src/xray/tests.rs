@@ -5,7 +5,7 @@ use std::process::Command;
 use super::*;
 use crate::testing::Project;
 
-fn xray(project: &Project, ratified: &[(&str, &[&str])]) -> BlockReport {
+fn block_report(project: &Project, ratified: &[(&str, &[&str])]) -> BlockReport {
     let block = |(name, paths): &(&str, &[&str])| Block {
         name: (*name).to_owned(),
         paths: paths.iter().map(|it| (*it).to_owned()).collect(),
@@ -13,7 +13,7 @@ fn xray(project: &Project, ratified: &[(&str, &[&str])]) -> BlockReport {
     let covers =
         |block: &Block, path: &str| block.paths.iter().any(|it| path == it || path.starts_with(&format!("{it}/")));
     let (snapshot, ratified) = (project.snapshot(), Vec::from_iter(ratified.iter().map(block)));
-    project.view(&snapshot).xray(&Blocks::default(), &ratified, &covers).unwrap().xray.unwrap()
+    project.view(&snapshot).block_report(&Blocks::default(), &ratified, &covers).unwrap().xray.unwrap()
 }
 
 fn shop() -> Project {
@@ -35,7 +35,7 @@ fn shop() -> Project {
 
 #[test]
 fn suggests_packages_and_folders_with_their_tests() {
-    let found = xray(&shop(), &[]);
+    let found = block_report(&shop(), &[]);
     let blocks = Vec::from_iter(found.suggestions.iter().map(|it| format!("{}: {}", it.name, it.paths.join(" "))));
     assert_eq!(
         blocks,
@@ -55,7 +55,7 @@ fn a_shell_takes_a_folders_name_as_text() {
         let output = Command::new("sh").arg("-c").arg(script).current_dir(project.path()).output().unwrap();
         String::from_utf8(output.stdout).unwrap()
     };
-    let words = shell(xray(&project, &[]).suggestions[0].command.replacen("redlatch", r"printf '%s\n'", 1));
+    let words = shell(block_report(&project, &[]).suggestions[0].command.replacen("redlatch", r"printf '%s\n'", 1));
     let words: Vec<&str> = words.lines().collect();
     assert_eq!(words[..4], ["block", "ratify", "it-s-echo-a-b", &format!("--path={folder}")]);
     assert_eq!(shell(words[4].replacen("--check=test=", "", 1).replace("go test ./...", "ls")), "a.go\ngo.mod\n");
@@ -67,7 +67,7 @@ fn reports_each_kind_of_drift_until_the_blocks_fit() {
     project.git(&["mv", "src/pay/fee.py", "src/fee.py"]);
     project.commit("Move", &[]);
     let others: (&str, &[&str]) = ("store", &["src/store", "tools", "tests"]);
-    let found = xray(&project, &[("pay", &["src/pay", "src/bills"]), others]);
+    let found = block_report(&project, &[("pay", &["src/pay", "src/bills"]), others]);
     let expected = [
         (DriftKind::MovedMember, Some("pay"), "src/fee.py"),
         (DriftKind::EmptyPath, Some("pay"), "src/bills"),
@@ -76,7 +76,10 @@ fn reports_each_kind_of_drift_until_the_blocks_fit() {
     ];
     assert_eq!(Vec::from_iter(found.drift.iter().map(|it| (it.kind, it.block.as_deref(), it.path.as_str()))), expected);
     assert_eq!(Vec::from_iter(found.suggestions.iter().map(|it| it.paths.join(" "))), ["src/*.py"]);
-    assert_eq!(xray(&project, &[("pay", &["src/pay", "src/fee.py", "src/store/rows.py"]), others]), BlockReport::default());
+    assert_eq!(
+        block_report(&project, &[("pay", &["src/pay", "src/fee.py", "src/store/rows.py"]), others]),
+        BlockReport::default()
+    );
 }
 
 #[test]
@@ -89,7 +92,7 @@ fn a_dependency_between_crates_needs_an_import_and_not_only_a_name() {
         ("c/src/lib.rs", "use elsewhere::load_rows;\nfn c() { load_rows() }\n"),
     ];
     project.commit("Start", &files);
-    let drift = xray(&project, &[("a", &["a"]), ("b", &["b"]), ("c", &["c"])]).drift;
+    let drift = block_report(&project, &[("a", &["a"]), ("b", &["b"]), ("c", &["c"])]).drift;
     assert_eq!(
         Vec::from_iter(drift.iter().map(|it| (it.block.as_deref(), it.path.as_str()))),
         [(Some("b"), "a/src/lib.rs")]

@@ -1,4 +1,4 @@
-//! Selects the links between files that X-RAY, the brain's report on blocks, treats as dependencies.
+//! Selects the links between files that the report on blocks treats as dependencies.
 //!
 //! An import or a shared package must confirm a link. An equal name alone is too weak to claim a dependency.
 

@@ -1,25 +1,25 @@
 //! Answers the requests `prove` and `apply`, with which an agent edits files through the brain.
 //!
-//! `prove` shows the agent what depends on a file, and stores a *mark* (proof mark) as the record of that. `apply`
-//! turns a patch into a candidate commit, but only if the agent has a valid mark for every file that the patch touches.
-//! The commit uses those marks up.
+//! `prove` shows the agent what depends on a file, and records that in a [`ProofMark`]. `apply` turns a patch into a
+//! candidate commit, but only if the agent has a valid proof mark for every file that the patch touches. The commit
+//! uses those marks up.
 
 use redlatch_brain_model::record::{Apply, Candidate, ProofMark, Prove, TouchedFile};
-use redlatch_brain_model::{BrainAnswer, Impact, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, Impact};
 use redlatch_types::Digest;
 
-use super::{Call, is_within};
+use super::{RequestHandler, is_within};
 use crate::entry::{TEXT_BYTES_MAX, plain_text};
 use crate::error::{Error, at_most};
-use crate::marks::{MARK_SECONDS, is_same_slot, why_void};
-use crate::patch::{Difference, Patched, receive};
+use crate::marks::{MARK_SECONDS, has_same_agent_and_path, why_invalid};
+use crate::patch::{FileDifference, PackedCommit, PatchedTree, receive};
 use crate::pin::plain_path;
 
 /// The most unused marks that one agent may hold.
 const MARKS_MAX: usize = 1_024;
 const TARGET_BYTES_MAX: usize = 4_096;
 
-impl Call<'_> {
+impl RequestHandler<'_> {
     /// The mark that the caller would get now for the file at `path`. `blob` is the git id of the file's content, or
     /// `None` for a file that does not exist yet.
     fn mark(&self, path: &str, blob: Option<String>) -> ProofMark {
@@ -43,20 +43,20 @@ impl Call<'_> {
         at_most("bytes in the target", request.target.len(), TARGET_BYTES_MAX)?;
         let view = self.brain.view;
         let target = request.target.trim();
-        // A target with a colon is a place inside a file, such as `PATH:SYMBOL`, unless a file has exactly that name.
+        // A target with a colon is a part of a file, such as `PATH:SYMBOL`, unless a file has exactly that name.
         let (path, target) = if target.contains(':') && view.snapshot.find(target).is_none() {
             (view.anchor(target)?.path, target.to_owned())
         } else {
-            plain_path(target).map(|it| (it.clone(), it))?
+            plain_path(target).map(|plain| (plain.clone(), plain))?
         };
         let file = view.snapshot.find(&path).map(|it| &view.snapshot.files()[it]);
         let answer = match file {
             Some(_) => self.impact(&Impact { target, limit: None })?,
-            None => self.advise_on_change(self.new_file(&path)?, Some(&path))?,
+            None => self.add_blocks_and_records(self.new_file(&path)?, Some(&path))?,
         };
         let mark = self.mark(&path, file.map(|it| it.blob.to_string()));
         self.brain.marks.change(|marks| {
-            marks.retain(|it| !is_same_slot(it, &mark) && it.expires > self.now_ms / 1_000);
+            marks.retain(|earlier| !has_same_agent_and_path(earlier, &mark) && earlier.expires > self.now_ms / 1_000);
             marks.push(mark.clone());
             at_most("unused marks", marks.iter().filter(|it| it.agent == mark.agent).count(), MARKS_MAX)
         })?;
@@ -68,8 +68,8 @@ impl Call<'_> {
         let view = self.brain.view;
         let reason = match view.snapshot.files().iter().find(|it| is_within(&it.path, path)) {
             // `is_within` ignores letter case, so a match of equal length is the same path in another case.
-            Some(it) if it.path.len() == path.len() => {
-                format!("{path} is a new file: {} differs in letter case", it.path)
+            Some(file) if file.path.len() == path.len() => {
+                format!("{path} is a new file: {} differs in letter case", file.path)
             }
             Some(_) => {
                 return Err(Error::Invalid(format!("{path} is a folder: prove each file")));
@@ -88,10 +88,13 @@ impl Call<'_> {
     pub(super) fn apply(&self, request: &Apply) -> Result<BrainAnswer, Error> {
         let view = self.brain.view;
         let message = request.message.as_deref().map(plain_text);
-        if message.as_ref().is_some_and(|it| it.is_empty() || it.len() > TEXT_BYTES_MAX || it.contains('\0')) {
+        if message
+            .as_ref()
+            .is_some_and(|message| message.is_empty() || message.len() > TEXT_BYTES_MAX || message.contains('\0'))
+        {
             return Err(Error::Invalid(format!("the message must have 1 to {TEXT_BYTES_MAX} bytes, and no zero byte")));
         }
-        let patched = Patched::new(view.repository, view.snapshot.commit(), self.brain.paths, &request.patch)?;
+        let patched = PatchedTree::new(view.repository, view.snapshot.commit(), self.brain.paths, &request.patch)?;
         let differences = patched.differences(self.brain.paths)?;
         let Some(message) = message else {
             let candidate =
@@ -104,13 +107,14 @@ impl Call<'_> {
         self.brain.marks.change(|marks| {
             let files = self.touched(&differences, marks);
             let unproven: Vec<String> =
-                files.iter().filter_map(|it| Some(format!("{}: {}", it.path, it.unproven.as_ref()?))).collect();
+                files.iter().filter_map(|file| Some(format!("{}: {}", file.path, file.unproven.as_ref()?))).collect();
             if !unproven.is_empty() {
                 return Err(Error::Unproven(unproven.join("; ")));
             }
             // Use up the marks. If a later step fails, `change` discards this removal.
             marks.retain(|mark| mark.agent != self.caller.subject || files.iter().all(|it| it.path != mark.path));
-            let (commit, pack) = patched.commit(&message, &self.caller.subject, &self.email(), self.now_ms / 1_000)?;
+            let PackedCommit { commit, pack } =
+                patched.commit(&message, &self.caller.subject, &self.email(), self.now_ms / 1_000)?;
             let candidate = Candidate { files, commit: Some(commit), pack: Some(hex::encode(pack)) };
             let mut answer = BrainAnswer {
                 candidate: Some(candidate),
@@ -124,15 +128,19 @@ impl Call<'_> {
     }
 
     /// Describes each file that the patch touches: how it changes and, if the caller lacks a valid mark for it, why.
-    fn touched(&self, differences: &[Difference], marks: &[ProofMark]) -> Vec<TouchedFile> {
-        let touched = |it: &Difference| {
-            let change = match (&it.old, it.is_deleted) {
+    fn touched(&self, differences: &[FileDifference], marks: &[ProofMark]) -> Vec<TouchedFile> {
+        let touched = |difference: &FileDifference| {
+            let change = match (&difference.old, difference.is_deleted) {
                 (None, _) => "added",
                 (_, true) => "deleted",
                 _ => "changed",
             };
-            let unproven = why_void(marks, &self.mark(&it.path, it.old.clone()));
-            TouchedFile { path: it.path.clone(), change: change.to_owned(), unproven: unproven.map(str::to_owned) }
+            let unproven = why_invalid(marks, &self.mark(&difference.path, difference.old.clone()));
+            TouchedFile {
+                path: difference.path.clone(),
+                change: change.to_owned(),
+                unproven: unproven.map(str::to_owned),
+            }
         };
         differences.iter().map(touched).collect()
     }
@@ -140,8 +148,11 @@ impl Call<'_> {
     /// The author's email address for the commit: git's `user.email` if the brain runs in the caller's own clone and
     /// that setting exists, and otherwise a placeholder.
     fn email(&self) -> String {
-        let configured =
-            if self.caller.is_remote { None } else { crate::patch::setting(self.brain.view.repository, "user.email") };
+        let configured = if self.caller.is_remote {
+            None
+        } else {
+            crate::patch::git_setting(self.brain.view.repository, "user.email")
+        };
         configured.unwrap_or_else(|| format!("{}@redlatch.invalid", self.caller.subject))
     }
 }

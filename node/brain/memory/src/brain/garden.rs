@@ -5,14 +5,14 @@
 //! unchanged. A worker asks for them before a run.
 
 use redlatch_brain_model::garden::{FreshNotes, Garden};
-use redlatch_brain_model::record::{RecordKind, Record, RecordState};
+use redlatch_brain_model::record::{Record, RecordKind, RecordState};
 use redlatch_brain_model::report::{Blocks, Documents};
-use redlatch_brain_model::{BrainAnswer, Block, ExtractionOutcome, Request, Seek, Confidence};
+use redlatch_brain_model::{Block, BrainAnswer, Confidence, ExtractionOutcome, Request, Seek};
 
 use super::recall::truncated;
-use super::{Brain, Call, members};
+use super::{Brain, RequestHandler, block_matcher};
 use crate::error::Error;
-use crate::organism::Caller;
+use crate::organism::BrainCaller;
 
 /// The file extensions of the documents that can contain citations.
 const MARKDOWN: [&str; 3] = [".md", ".markdown", ".mdx"];
@@ -31,8 +31,8 @@ impl Brain<'_> {
     /// # Errors
     /// If the snapshot is damaged.
     pub fn garden(&self, known: Garden, now_ms: u64) -> Result<BrainAnswer, Error> {
-        let caller = Caller::default();
-        let call = Call { brain: *self, caller: &caller, mission: None, now_ms };
+        let caller = BrainCaller::default();
+        let handler = RequestHandler { brain: *self, caller: &caller, mission: None, now_ms };
         let mut reason = "`recall notes`, `documents` and `blocks` list what is counted".to_owned();
         let mut count = |known: Option<u32>, what: &str, work: &dyn Fn() -> Result<Option<u32>, Error>| {
             let counted = if known.is_some() { Ok(known) } else { work() };
@@ -45,22 +45,24 @@ impl Brain<'_> {
             }
         };
         let garden = Garden {
-            stale_notes: count(known.stale_notes, "notes", &|| Ok(call.notes_in(RecordState::Stale)?.len().try_into().ok()))?,
-            broken_citations: count(known.broken_citations, "citations", &|| call.count_citations())?,
-            block_drift: count(known.block_drift, "drift", &|| call.count_drift())?,
+            stale_notes: count(known.stale_notes, "notes", &|| {
+                Ok(handler.notes_in(RecordState::Stale)?.len().try_into().ok())
+            })?,
+            broken_citations: count(known.broken_citations, "citations", &|| handler.count_citations())?,
+            block_drift: count(known.block_drift, "drift", &|| handler.count_drift())?,
         };
         Ok(BrainAnswer { garden: Some(garden), ..self.view.answer(Confidence::Verify, reason) })
     }
 }
 
-impl Call<'_> {
+impl RequestHandler<'_> {
     /// Counts the citations whose target is gone. Fails instead of returning 0 if a document could not be read or the
     /// clone lacks history, because 0 would then be false reassurance.
     fn count_citations(&self) -> Result<Option<u32>, Error> {
         let view = self.brain.view;
         let count = view.documents(&Documents::default())?.truth.map(|it| it.missing);
-        let mut failed = view.snapshot.files().iter().filter(|it| it.outcome == ExtractionOutcome::Failed);
-        let unread_document = failed.find(|it| MARKDOWN.iter().any(|end| it.path.to_lowercase().ends_with(*end)));
+        let mut failed = view.snapshot.files().iter().filter(|file| file.outcome == ExtractionOutcome::Failed);
+        let unread_document = failed.find(|file| MARKDOWN.iter().any(|end| file.path.to_lowercase().ends_with(*end)));
         match (count, unread_document) {
             (Some(0), Some(file)) => Err(Error::Invalid(format!("the brain cannot read {}", file.path))),
             (Some(0), None) if view.snapshot.is_shallow() => Err(Error::Invalid("the clone lacks history".to_owned())),
@@ -77,18 +79,20 @@ impl Call<'_> {
             (true, false) => Err(Error::Invalid("this clone knows no ratified blocks".to_owned())),
             (false, _) => {
                 let request = Request::Blocks(Blocks { limit: Some(DRIFTS_MAX) });
-                let xray = self.brain.answer(&request, self.caller, self.now_ms)?.xray;
-                Ok(xray.and_then(|it| it.drift.len().try_into().ok()))
+                let report = self.brain.answer(&request, self.caller, self.now_ms)?.xray;
+                Ok(report.and_then(|it| it.drift.len().try_into().ok()))
             }
         }
     }
 
     /// The current notes that apply to the caller and are in this state, newest first.
     fn notes_in(&self, state: RecordState) -> Result<Vec<Record>, Error> {
-        let memory = self.memory()?;
+        let loaded = self.load_records()?;
         let mut notes = Vec::new();
-        for entry in memory.reached().rev().filter(|it| it.body.kind == RecordKind::Note && memory.is_current(it)) {
-            notes.push(memory.show(entry)?);
+        for entry in
+            loaded.applicable().rev().filter(|entry| entry.body.kind == RecordKind::Note && loaded.is_current(entry))
+        {
+            notes.push(loaded.show(entry)?);
         }
         notes.retain(|it| it.state == state);
         Ok(notes)
@@ -100,9 +104,9 @@ impl Call<'_> {
             return Err(Error::Invalid(format!("the paths have more than {PATTERN_BYTES_MAX} bytes: name folders")));
         }
         // The paths are patterns, which match files in the same way as the paths of a block.
-        let covers = members(&Block { name: String::new(), paths: request.paths.clone() });
+        let covers = block_matcher(&Block { name: String::new(), paths: request.paths.clone() });
         let mut records = self.notes_in(RecordState::Fresh)?;
-        records.retain(|note| note.anchors.iter().any(|it| request.paths.is_empty() || covers(&it.path)));
+        records.retain(|note| note.anchors.iter().any(|anchor| request.paths.is_empty() || covers(&anchor.path)));
         let hits = match self.brain.view.seek(&Seek { words: request.task.clone(), limit: None }) {
             // `seek` refuses an empty or very long task. The notes then stay in their order, newest first.
             Err(error) if error.is_usage() => Vec::new(),

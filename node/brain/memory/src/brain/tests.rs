@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 
 use redlatch_brain_extract::InProcessExtractor;
-use redlatch_brain_graph::{IngestPlan, IndexedRepository, Snapshot, ingest};
+use redlatch_brain_graph::{IndexedRepository, IngestPlan, Snapshot, ingest};
 use redlatch_brain_model::record::{Record, RecordState};
 use redlatch_service::store::SimDisk;
 use redlatch_types::{Digest, SigningKey};
@@ -36,10 +36,10 @@ struct World {
     generation: u64,
     name: &'static str,
     paths: PermittedPaths,
-    store: Store,
-    shared: Store,
-    marks: Marks,
-    organism: Organism,
+    store: RecordStore,
+    shared: RecordStore,
+    marks: ProofMarks,
+    organism: OrganismFacts,
     now_ms: u64,
     is_remote: bool,
 }
@@ -63,7 +63,13 @@ fn write(folder: &Path, files: &[(&str, &str)]) {
 
 fn snapshot_of(repository: &IndexedRepository, paths: &PermittedPaths) -> Snapshot {
     let commit = repository.resolve("HEAD").unwrap();
-    let plan = IngestPlan { commit, paths, previous: None, extractor: &InProcessExtractor, progress: &|_| ControlFlow::Continue(()) };
+    let plan = IngestPlan {
+        commit,
+        paths,
+        previous: None,
+        extractor: &InProcessExtractor,
+        progress: &|_| ControlFlow::Continue(()),
+    };
     ingest(repository, &plan).unwrap().snapshot
 }
 
@@ -71,20 +77,22 @@ fn key(subject: &str) -> SigningKey {
     SigningKey::from_seed(Digest::of(subject.as_bytes()).0)
 }
 
-fn empty_store() -> Store {
-    Store::over(SimDisk::new().open().unwrap()).unwrap()
+fn empty_store() -> RecordStore {
+    RecordStore::over(SimDisk::new().open().unwrap()).unwrap()
 }
 
 fn without_secrets() -> PermittedPaths {
-    PermittedPaths::new(vec!["src".to_owned(), "HANDOVER.md".to_owned()], |it| it.starts_with("src/") || it == "HANDOVER.md")
+    PermittedPaths::new(vec!["src".to_owned(), "HANDOVER.md".to_owned()], |it| {
+        it.starts_with("src/") || it == "HANDOVER.md"
+    })
 }
 
-fn mission(id: &str, agent: &str) -> Mission {
-    Mission {
+fn mission(id: &str, agent: &str) -> BrainMission {
+    BrainMission {
         id: id.to_owned(),
         agents: vec![agent.to_owned()],
         position: "step 1 of 2".to_owned(),
-        ..Mission::default()
+        ..BrainMission::default()
     }
 }
 
@@ -106,12 +114,12 @@ impl World {
         write(folder.path(), &FILES);
         git(folder.path(), &["commit", "--quiet", "--message", "Start"]);
         let repository = IndexedRepository::open(folder.path()).unwrap();
-        let organism = Organism {
+        let organism = OrganismFacts {
             is_founded: true,
             maintainers: ["mia".to_owned()].into(),
             keys: ["ann", "bob", "mia"].map(|it| (it.to_owned(), vec![key(it).public_key()])).into(),
             served: [("app".to_owned(), PermittedPaths::all())].into(),
-            ..Organism::default()
+            ..OrganismFacts::default()
         };
         World {
             snapshot: snapshot_of(&repository, &PermittedPaths::all()),
@@ -122,7 +130,7 @@ impl World {
             paths: PermittedPaths::all(),
             store: empty_store(),
             shared: empty_store(),
-            marks: Marks::default(),
+            marks: ProofMarks::default(),
             organism,
             now_ms: 1_800_000_000_000,
             is_remote: false,
@@ -155,7 +163,7 @@ impl World {
 
     fn answer(&self, subject: &str, request: &Request) -> Result<BrainAnswer, Error> {
         let World { name, paths, store, shared, marks, organism, .. } = self;
-        let caller = Caller { subject: subject.to_owned(), mission: None, is_remote: self.is_remote };
+        let caller = BrainCaller { subject: subject.to_owned(), mission: None, is_remote: self.is_remote };
         Brain { view: self.view(), name, paths, store, shared, marks, organism }.answer(request, &caller, self.now_ms)
     }
 

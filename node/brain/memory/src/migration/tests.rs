@@ -9,14 +9,14 @@ use crate::plain_note;
 
 const STEPS: [&str; 6] = ["plan", "copy", "add", "verify", "switch", "finish"];
 
-fn add(store: &Store, texts: &[&str]) {
+fn add(store: &RecordStore, texts: &[&str]) {
     for text in texts {
         store.add(&plain_note("repo", "agent", text, 1_000, &SigningKey::from_seed([7; 32]))).unwrap();
     }
 }
 
 fn backup_of(texts: &[&str]) -> Vec<u8> {
-    let store = Store::over(SimDisk::new().open().unwrap()).unwrap();
+    let store = RecordStore::over(SimDisk::new().open().unwrap()).unwrap();
     add(&store, texts);
     store.backup().unwrap()
 }
@@ -63,9 +63,9 @@ fn changed_input_voids_the_plan() {
     let (path, backup) = (tempfile::tempdir().unwrap(), backup_of(&["c"]));
     let folder = with_notes(path.path(), &["a"]);
     let plan = folder.plan(&backup).unwrap();
-    assert!(matches!(folder.migrate(&plan, &backup_of(&["d"])), Err(MigrationError::Void)));
+    assert!(matches!(folder.migrate(&plan, &backup_of(&["d"])), Err(MigrationError::PlanOutdated)));
     add(&folder.open().unwrap(), &["b"]);
-    assert!(matches!(folder.migrate(&plan, &backup), Err(MigrationError::Void)));
+    assert!(matches!(folder.migrate(&plan, &backup), Err(MigrationError::PlanOutdated)));
     assert_has(&folder, &["a", "b"]);
 }
 
@@ -74,8 +74,8 @@ fn a_copy_with_other_records_is_never_switched_to() {
     let (path, backup) = (tempfile::tempdir().unwrap(), backup_of(&["b"]));
     let folder = with_notes(path.path(), &["a"]);
     add(&folder.store(1).unwrap(), &["a", "other"]);
-    folder.record(&folder.plan(&backup).unwrap(), Phase::Copied, 1).unwrap();
-    assert!(matches!(import(&folder, &backup), Err(MigrationError::Differs)));
+    folder.save_progress(&folder.plan(&backup).unwrap(), MigrationPhase::Copied, 1).unwrap();
+    assert!(matches!(import(&folder, &backup), Err(MigrationError::CopyDiffers)));
     assert_has(&folder, &["a"]);
     assert_eq!(import(&folder, &backup).unwrap(), 1);
     assert_has(&folder, &["a", "b"]);

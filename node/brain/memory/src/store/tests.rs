@@ -6,12 +6,12 @@ use redlatch_types::SigningKey;
 use super::*;
 use crate::plain_note;
 
-fn note(text: &str) -> Sealed {
+fn note(text: &str) -> AuthoredRecord {
     plain_note("app", "ann", text, 1, &SigningKey::from_seed([1; 32]))
 }
 
-fn store_with(texts: &[&str]) -> Store {
-    let store = Store::over(SimDisk::new().open().unwrap()).unwrap();
+fn store_with(texts: &[&str]) -> RecordStore {
+    let store = RecordStore::over(SimDisk::new().open().unwrap()).unwrap();
     for text in texts {
         store.add(&note(text)).unwrap();
     }
@@ -21,7 +21,7 @@ fn store_with(texts: &[&str]) -> Store {
 #[test]
 fn an_answered_write_survives_a_crash_and_a_failed_one_is_not_shown() {
     let disk = SimDisk::new();
-    let store = Store::over(disk.open().unwrap()).unwrap();
+    let store = RecordStore::over(disk.open().unwrap()).unwrap();
     assert_eq!(store.add(&note("kept")).unwrap(), 1);
     disk.set_full(true);
     assert!(matches!(store.add(&note("lost")), Err(Error::Store(_))));
@@ -29,7 +29,7 @@ fn an_answered_write_survives_a_crash_and_a_failed_one_is_not_shown() {
     assert_eq!(summary.records, 1);
     disk.crash();
     disk.set_full(false);
-    assert_eq!(Store::over(disk.open().unwrap()).unwrap().summary().unwrap(), summary);
+    assert_eq!(RecordStore::over(disk.open().unwrap()).unwrap().summary().unwrap(), summary);
 }
 
 #[test]

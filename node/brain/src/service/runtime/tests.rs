@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 use super::*;
 use crate::service::jobs;
 
-const LIMITS: Limits = Limits { workers: 2, queue: 4, loaded_max: 1, job_ms: 600_000 };
+const LIMITS: ScheduleLimits = ScheduleLimits { workers: 2, queue: 4, loaded_max: 1, job_ms: 600_000 };
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// A snapshot is the paths that it was built for.
 #[derive(Default)]
 struct Fake {
     /// An ingest waits for this lock, and ignores its cancellation.
-    gate: tokio::sync::Mutex<()>,
+    ingest_lock: tokio::sync::Mutex<()>,
     ingests: AtomicU64,
     is_full: AtomicBool,
     checkpoints: Mutex<BTreeMap<String, (String, u64)>>,
@@ -31,13 +31,14 @@ impl Backend for Fake {
         snapshot == source
     }
 
-    fn load(&self, name: &str) -> Result<Option<(String, u64)>, String> {
-        Ok(self.checkpoints.lock().unwrap().get(name).cloned())
+    fn load(&self, name: &str) -> Result<Option<NumberedSnapshot<String>>, String> {
+        let saved = self.checkpoints.lock().unwrap().get(name).cloned();
+        Ok(saved.map(|(snapshot, generation)| NumberedSnapshot { snapshot, generation }))
     }
 
     fn ingest(&self, _: &str, source: &String, _: Option<&String>, _: &AtomicBool) -> Result<Option<String>, String> {
         self.ingests.fetch_add(1, Ordering::SeqCst);
-        drop(self.gate.blocking_lock());
+        drop(self.ingest_lock.blocking_lock());
         assert_ne!(source, "panic");
         Ok(Some(source.clone()))
     }
@@ -51,7 +52,7 @@ impl Backend for Fake {
     }
 }
 
-fn start(limits: Limits) -> (Arc<Runtime<Fake>>, Diagnostics) {
+fn start(limits: ScheduleLimits) -> (Arc<Runtime<Fake>>, Diagnostics) {
     let diagnostics = Diagnostics::default();
     let runtime = Runtime::new(Fake::default(), limits, &diagnostics);
     world::spawn(Arc::clone(&runtime).run());
@@ -62,8 +63,8 @@ fn serve(runtime: &Runtime<Fake>, sources: &[(&str, &str)]) {
     runtime.serve(sources.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect());
 }
 
-async fn read(runtime: &Arc<Runtime<Fake>>, name: &str) -> Result<(String, u64), Refusal> {
-    runtime.call(name, Access::Read, |_, it| (it.snapshot.to_string(), it.generation)).await
+async fn read(runtime: &Arc<Runtime<Fake>>, name: &str) -> Result<(String, u64), CallRefusal> {
+    runtime.call(name, CallAccess::Read, |_, it| (it.snapshot.to_string(), it.generation)).await
 }
 
 async fn until(holds: impl Fn() -> bool) {
@@ -80,7 +81,7 @@ fn remarks(diagnostics: &Diagnostics) -> String {
 }
 
 /// Reads, and writes later: a second writer in the same brain would lose a record.
-fn append(fake: &Fake, published: &Published<Fake>, number: u64) -> usize {
+fn append(fake: &Fake, published: &PublishedSnapshot<Fake>, number: u64) -> usize {
     let mut records = fake.records.lock().unwrap().get(&*published.snapshot).cloned().unwrap_or_default();
     std::thread::yield_now();
     records.push(number);
@@ -100,12 +101,12 @@ async fn ten_thousand_operations_of_concurrent_clients_lose_no_write_and_put_non
             for number in (0..200).map(|it| client * 200 + it) {
                 let name = name_of(number);
                 let revision = loop {
-                    match runtime.call(name, Access::Write, move |fake, it| append(fake, it, number)).await {
-                        Err(Refusal::QueueFull) => world::sleep(Duration::from_millis(1)).await,
+                    match runtime.call(name, CallAccess::Write, move |fake, it| append(fake, it, number)).await {
+                        Err(CallRefusal::QueueFull) => world::sleep(Duration::from_millis(1)).await,
                         written => break written.unwrap(),
                     }
                 };
-                let read = runtime.call(name, Access::Read, move |fake, it| {
+                let read = runtime.call(name, CallAccess::Read, move |fake, it| {
                     fake.records.lock().unwrap()[&*it.snapshot][revision - 1]
                 });
                 assert_eq!(read.await, Ok(number));
@@ -122,15 +123,15 @@ async fn ten_thousand_operations_of_concurrent_clients_lose_no_write_and_put_non
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_and_calls_answer_while_a_job_runs_after_its_timeout() {
-    let (runtime, diagnostics) = start(Limits { job_ms: 0, ..LIMITS });
+    let (runtime, diagnostics) = start(ScheduleLimits { job_ms: 0, ..LIMITS });
     runtime.backend.checkpoints.lock().unwrap().insert("a".into(), ("src".into(), 7));
-    let blocked = runtime.backend.gate.lock().await;
+    let blocked = runtime.backend.ingest_lock.lock().await;
     serve(&runtime, &[("a", "src")]);
     until(|| remarks(&diagnostics).contains("a: running_after_timeout (ingest")).await;
     assert!(diagnostics.readiness.is_ready());
     assert!(diagnostics.metrics.render().contains("{state=\"running_after_timeout\"} 1"));
     assert_eq!(read(&runtime, "a").await, Ok(("src".into(), 7)));
-    assert_eq!(runtime.call("a", Access::Write, |fake, it| append(fake, it, 1)).await, Ok(1));
+    assert_eq!(runtime.call("a", CallAccess::Write, |fake, it| append(fake, it, 1)).await, Ok(1));
     drop(blocked);
     until(|| diagnostics.metrics.render().contains("result=\"late\"")).await;
     assert_eq!(read(&runtime, "a").await, Ok(("src".into(), 7)));
@@ -141,16 +142,16 @@ async fn narrower_paths_hide_the_snapshot_at_once_and_void_the_running_ingest() 
     let (runtime, _) = start(LIMITS);
     serve(&runtime, &[("a", "wide")]);
     assert_eq!(read(&runtime, "a").await, Ok(("wide".into(), 1)));
-    let blocked = runtime.backend.gate.lock().await;
+    let blocked = runtime.backend.ingest_lock.lock().await;
     runtime.refresh("a");
     until(|| runtime.backend.ingests.load(Ordering::SeqCst) == 2).await;
     serve(&runtime, &[("a", "narrow")]);
-    assert_eq!(runtime.published("a").err(), Some(Refusal::Building));
+    assert_eq!(runtime.published("a").err(), Some(CallRefusal::Building));
     drop(blocked);
     assert_eq!(read(&runtime, "a").await, Ok(("narrow".into(), 2)));
     serve(&runtime, &[("b", "panic")]);
-    assert_eq!(read(&runtime, "a").await, Err(Refusal::NotServed));
-    assert_eq!(read(&runtime, "b").await, Err(Refusal::Failing));
+    assert_eq!(read(&runtime, "a").await, Err(CallRefusal::NotServed));
+    assert_eq!(read(&runtime, "b").await, Err(CallRefusal::Failing));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -175,17 +176,17 @@ async fn a_caller_follows_and_cancels_its_job_and_every_wait_is_measured() {
         let answer = jobs::answer(&runtime, "a", subject, &serde_json::from_value(request).unwrap());
         answer.map(|mut it| it.jobs.remove(0)).map_err(|it| it.code)
     };
-    let blocked = runtime.backend.gate.lock().await;
+    let blocked = runtime.backend.ingest_lock.lock().await;
     serve(&runtime, &[("a", "src")]);
     until(|| runtime.backend.ingests.load(Ordering::SeqCst) == 1).await;
     let first = ask("ann", json!({})).unwrap();
     assert_eq!(first.state, "running");
-    assert_eq!(jobs::mention(&runtime.status("a")), format!(" (job {})", first.id));
+    assert_eq!(jobs::job_suffix(&runtime.status("a")), format!(" (job {})", first.id));
     drop(blocked);
     read(&runtime, "a").await.unwrap();
     assert_eq!(ask("ann", json!({"id": first.id})).unwrap().state, "done");
 
-    let blocked = runtime.backend.gate.lock().await;
+    let blocked = runtime.backend.ingest_lock.lock().await;
     let cancel = json!({"id": ask("ann", json!({"refresh": true})).unwrap().id, "cancel": true});
     until(|| runtime.backend.ingests.load(Ordering::SeqCst) == 2).await;
     assert_eq!(ask("bob", cancel.clone()), Err(ExitCode::Refused));

@@ -1,6 +1,6 @@
 //! Tests the gardener's counts, and the fresh notes for workers.
 
-use redlatch_brain_model::{Extraction, Extractor, ExtractionOutcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Extractor};
 
 use super::*;
 
@@ -27,7 +27,7 @@ fn the_gardener_counts_only_what_every_caller_may_read() {
     assert_eq!(counts(&world), [Some(2), Some(0), Some(1)]);
     world.serve(without_secrets());
     assert_eq!(counts(&world), [Some(1), Some(0), Some(0)]);
-    world.organism = Organism::default();
+    world.organism = OrganismFacts::default();
     assert_eq!(counts(&world)[2], None, "a clone without blocks cannot know their drift");
 }
 
@@ -44,7 +44,8 @@ fn an_unread_document_or_a_shallow_clone_never_has_zero_broken_citations() {
     }
     let mut world = World::new();
     let (commit, paths) = (world.repository.resolve("HEAD").unwrap(), &PermittedPaths::all());
-    let plan = IngestPlan { commit, paths, previous: None, extractor: &Crashing, progress: &|_| ControlFlow::Continue(()) };
+    let plan =
+        IngestPlan { commit, paths, previous: None, extractor: &Crashing, progress: &|_| ControlFlow::Continue(()) };
     world.snapshot = ingest(&world.repository, &plan).unwrap().snapshot;
     assert_eq!(counts(&world)[1], None);
 

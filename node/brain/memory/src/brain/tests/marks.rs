@@ -54,7 +54,7 @@ fn m1_i4_a_mark_is_void_after_a_change_of_target_graph_scope_agent_or_time() {
         (|_| {}, "bob", "you have no mark"),
         (|it| it.now_ms += 600_000, "ann", "has expired"),
         (|it| it.now_ms -= 1_000, "ann", "has gone back"),
-        (|it| it.marks = Marks::default(), "ann", "you have no mark"),
+        (|it| it.marks = ProofMarks::default(), "ann", "you have no mark"),
     ];
     let mut world = World::new();
     let patch = world.edit();
@@ -80,7 +80,7 @@ fn apply_needs_a_mark_for_every_touched_file_and_a_failure_consumes_none() {
     let before = (world.git(&["for-each-ref"]), world.git(&["ls-files", "--stage"]));
     for target in ["src/fetch.py", "HANDOVER.md", "./src/retry.py", "src/new é.py", "src/client.py"] {
         // On a clone, each command is another process.
-        world.marks = Marks::in_folder(cache.path());
+        world.marks = ProofMarks::in_folder(cache.path());
         assert_fails(world.apply("ann", &patch), target.trim_start_matches("./"));
         world.prove(target);
     }

@@ -1,10 +1,10 @@
 //! Tests of the records of one repository.
 
 use redlatch_brain_model::record::RecordState::{Expired, Fresh, Open, Settled, Stale, Superseded};
-use redlatch_brain_model::{LimitKind, Confidence};
+use redlatch_brain_model::{Confidence, LimitKind};
 
 use super::*;
-use crate::Local;
+use crate::LocalBrain;
 
 #[test]
 fn a_note_goes_stale_when_its_content_changes_and_not_when_it_moves() {
@@ -110,7 +110,7 @@ fn only_the_carry_forward_outlives_a_mission() {
     assert_eq!(states(&world.north("bob")), [("busy", Fresh)]);
     assert_fails(world.remember("ann", json!({"kind": "promotion", "of": note})), "cannot be shared");
 
-    let ended = Mission {
+    let ended = BrainMission {
         ended_at: Some(world.now_ms),
         carry_forward: vec!["jitter matters".to_owned()],
         ..mission("m1", "ann")
@@ -228,7 +228,9 @@ fn a_clone_creates_its_store_with_the_first_record_and_shares_it_between_writers
     let world = World::new();
     let folder = world.folder.path().join(".git/brain");
     let ask = |request: Value| {
-        Local::new(&folder).answer(world.view(), Some("ann"), &serde_json::from_value(request).unwrap(), 1).unwrap()
+        LocalBrain::new(&folder)
+            .answer(world.view(), Some("ann"), &serde_json::from_value(request).unwrap(), 1)
+            .unwrap()
     };
     ask(json!({"seek": {"words": "pause"}}));
     ask(json!({"recall": {}}));
@@ -238,12 +240,17 @@ fn a_clone_creates_its_store_with_the_first_record_and_shares_it_between_writers
     std::thread::scope(|scope| {
         for text in ["a", "b", "c", "d"] {
             let (local, request) = (
-                Local::new(&folder),
+                LocalBrain::new(&folder),
                 serde_json::from_value(json!({"remember": {"text": text, "on": ["pause"]}})).unwrap(),
             );
             scope.spawn(move || {
                 local
-                    .answer(View { repository, snapshot, generation: 1, extractor: &InProcessExtractor }, None, &request, 1)
+                    .answer(
+                        View { repository, snapshot, generation: 1, extractor: &InProcessExtractor },
+                        None,
+                        &request,
+                        1,
+                    )
                     .unwrap()
             });
         }

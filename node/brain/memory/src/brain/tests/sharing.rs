@@ -3,14 +3,14 @@
 use redlatch_brain_model::record::RecordKind;
 
 use super::*;
-use crate::entry::{Body, Sealed};
+use crate::entry::{AuthoredRecord, RecordBody};
 use crate::plain_note;
 
-fn request_of(sealed: &Sealed) -> Request {
-    Request::Signed(hex::encode(sealed.to_string()))
+fn request_of(signed: &AuthoredRecord) -> Request {
+    Request::Signed(hex::encode(signed.to_string()))
 }
 
-fn audit(kind: &str, of: &str) -> Value {
+fn decision(kind: &str, of: &str) -> Value {
     json!({"kind": kind, "text": kind, "of": of})
 }
 
@@ -66,48 +66,48 @@ fn an_author_signs_no_draft_that_says_something_else() {
 fn promotion_needs_a_maintainer_as_author_or_a_second_subject() {
     let mut world = World::new();
     let note = world.note("ann", "Author: mia\nVerified-by: bob", "pause");
-    assert_fails(world.remember("ann", audit("promotion", &note)), "another subject");
+    assert_fails(world.remember("ann", decision("promotion", &note)), "another subject");
     // The brain drafts nothing for ann, so she signs the draft of bob as her own.
-    let draft = world.ask("bob", json!({"remember": audit("promotion", &note)})).unwrap().draft.unwrap();
-    let body = Body { author: "ann".to_owned(), ..serde_json::from_str(&draft).unwrap() };
-    assert_fails(world.answer("ann", &request_of(&Sealed::new(&body, &key("ann")))), "another subject");
-    let other = Body {
+    let draft = world.ask("bob", json!({"remember": decision("promotion", &note)})).unwrap().draft.unwrap();
+    let body = RecordBody { author: "ann".to_owned(), ..serde_json::from_str(&draft).unwrap() };
+    assert_fails(world.answer("ann", &request_of(&AuthoredRecord::new(&body, &key("ann")))), "another subject");
+    let other = RecordBody {
         note: Some(plain_note("app", "mia", "other", 1, &key("bob")).to_string()),
         ..serde_json::from_str(&draft).unwrap()
     };
-    assert_fails(world.answer("bob", &request_of(&Sealed::new(&other, &key("bob")))), "another note");
+    assert_fails(world.answer("bob", &request_of(&AuthoredRecord::new(&other, &key("bob")))), "another note");
     // A restored note may name a maintainer. Only the key counts.
     world.store.add(&plain_note("app", "mia", "forged", world.now_ms, &key("ann"))).unwrap();
     let forged = world.seek("ann", "forged").records.remove(0).id;
-    assert_fails(world.remember("ann", audit("promotion", &forged)), "another subject");
+    assert_fails(world.remember("ann", decision("promotion", &forged)), "another subject");
     assert_eq!(world.shared.revision().unwrap(), 0);
 
-    world.remember("bob", audit("promotion", &note)).unwrap();
-    world.remember("mia", audit("promotion", &world.note("mia", "own", "pause"))).unwrap();
+    world.remember("bob", decision("promotion", &note)).unwrap();
+    world.remember("mia", decision("promotion", &world.note("mia", "own", "pause"))).unwrap();
     let stale = world.note("mia", "stale", "pause");
     world.commit(&[("src/retry.py", "x = 1\n")]);
-    assert_fails(world.remember("bob", audit("promotion", &stale)), "stale or superseded");
+    assert_fails(world.remember("bob", decision("promotion", &stale)), "stale or superseded");
 }
 
 #[test]
 fn a_shared_note_keeps_its_origin_and_its_audit() {
     let mut world = World::new();
     let (note, private) = (world.note("ann", "zebra", "secret/keys.py"), world.note("ann", "private zebra", "pause"));
-    let refusal = world.remember("mia", audit("rejection", &private)).unwrap();
-    assert_fails(world.remember("bob", audit("promotion", &private)), &format!("later revision, {refusal}"));
-    assert_fails(world.remember("bob", audit("promotion", &refusal)), "overturns");
-    let promotion = world.remember("bob", audit("promotion", &note)).unwrap();
+    let refusal = world.remember("mia", decision("rejection", &private)).unwrap();
+    assert_fails(world.remember("bob", decision("promotion", &private)), &format!("later revision, {refusal}"));
+    assert_fails(world.remember("bob", decision("promotion", &refusal)), "overturns");
+    let promotion = world.remember("bob", decision("promotion", &note)).unwrap();
 
     let shared = elsewhere(&mut world, |it| it.seek("bob", "zebra")).records;
     let seen: Vec<_> = shared.iter().map(|it| (it.author.as_str(), it.origin.as_deref(), it.state)).collect();
     assert_eq!(seen, [("ann", Some("app"), RecordState::Unchecked)]);
-    assert_fails(elsewhere(&mut world, |it| it.remember("mia", audit("rejection", &promotion))), "comes from");
+    assert_fails(elsewhere(&mut world, |it| it.remember("mia", decision("rejection", &promotion))), "comes from");
 
     world.organism.served.insert("app".to_owned(), without_secrets());
     assert_eq!(elsewhere(&mut world, |it| it.recall("mia", json!({"all": true}))).records, []);
     world.organism.served.insert("app".to_owned(), PermittedPaths::all());
 
-    world.remember("ann", audit("rejection", &promotion)).unwrap();
+    world.remember("ann", decision("rejection", &promotion)).unwrap();
     assert_eq!(elsewhere(&mut world, |it| it.seek("bob", "zebra")).records, []);
     let history = elsewhere(&mut world, |it| it.recall("bob", json!({"id": note}))).records;
     let seen: Vec<_> = history.iter().map(|it| (it.kind, it.author.as_str(), it.origin.as_deref())).collect();
