@@ -6,9 +6,7 @@
 //! - byte 1: how often a shared file was edited;
 //! - byte 2: whether the tree has a file that two changes cannot both add.
 //!
-//! A *stack* is a chain of commits that build on each other. A *copy* of a stack makes the same changes under other
-//! ids. The last two bytes of an id are the number of the copy, and the commit's *depth*: how many commits of its stack
-//! lie below it.
+//! For stacked commits, the last two bytes are the arguments `copy` and `depth` of `stacked`.
 
 use futures::future::BoxFuture;
 use redlatch_types::records::{
@@ -16,7 +14,7 @@ use redlatch_types::records::{
     RequestedLanding, Text,
 };
 use redlatch_types::{Bytes, Digest, Name};
-use redlatch_verifier::evaluate::{EvaluatorInput, Evaluator, EvaluatorError, EvaluatorReport};
+use redlatch_verifier::evaluate::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport};
 
 use crate::organism::parse_name;
 use crate::workload::Candidate;
@@ -52,7 +50,7 @@ fn id(tree: [u8; 3], salt: Digest) -> Bytes {
     Bytes([&tree, &salt.0[..15], &[0, 0]].concat())
 }
 
-/// The id of a commit in a stack, above `depth` other commits. All copies of a stack change the same lines.
+/// The id of a commit in a stack, above `depth` other commits. Another `copy` changes the same lines under another id.
 pub(crate) fn stacked(stack: u8, copy: u8, depth: u8) -> Bytes {
     Bytes([&[0; 3][..], &[stack; 15], &[copy, depth]].concat())
 }
@@ -63,7 +61,7 @@ pub(crate) fn own_work(head: &Bytes, parent: Option<&Bytes>) -> LandingContents 
     let [.., stack, copy, top] = head.0[..] else { unreachable!("an id has 20 bytes") };
     let bottom = parent.map_or(0, |it| it.0[19] + 1);
     // The list needs two ids for each ancestor: its commit and its tree. Here the commit's id serves as both.
-    let ancestors = (bottom..top).rev().flat_map(|it| std::iter::repeat_n(stacked(stack, copy, it), 2)).collect();
+    let ancestors = (bottom..top).rev().flat_map(|depth| std::iter::repeat_n(stacked(stack, copy, depth), 2)).collect();
     let file = |depth| {
         let path = u32::from_be_bytes([0, 0, stack, depth]);
         FileLines { path, added: vec![path], removed: Vec::new() }
@@ -85,7 +83,11 @@ pub(crate) fn listed_contents(payload: &ActionPayload) -> Option<Box<LandingCont
 pub(crate) fn built(request: &RequestedLanding, commit: Bytes, change: Digest) -> BuildResult {
     let rebased_from = Some(request.head.clone()).filter(|it| *it != commit);
     let ancestors = Some(Vec::from_iter(rebased_from.clone()));
-    BuildResult::Commit { commit: commit.clone(), contents: LandingContents { rebased_from, ..LandingContents::new(commit, ancestors) }, change_digest: change }
+    BuildResult::Commit {
+        commit: commit.clone(),
+        contents: LandingContents { rebased_from, ..LandingContents::new(commit, ancestors) },
+        change_digest: change,
+    }
 }
 
 /// Applies a request on top of the commit `onto`. An exact request applies only on its own base, and keeps its commit.
@@ -123,7 +125,11 @@ impl Evaluator for Builder {
             let intent = case.intent();
             let request = intent.request.as_ref().ok_or("the intent has no request")?;
             let approval = intent.change.as_deref();
-            let signed_change = approval.map(|(ChangeApproval::Review { change_digest: it, .. } | ChangeApproval::Approved { change_digest: it, .. })| *it);
+            let signed_change = approval.map(
+                |(ChangeApproval::Review { change_digest, .. } | ChangeApproval::Approved { change_digest, .. })| {
+                    *change_digest
+                },
+            );
             for land in intent.payload.land().into_iter().chain(intent.approved_review().map(|it| &it.land)) {
                 match build(request, &land.old) {
                     BuildResult::Commit { commit: id, change_digest: change, .. }
@@ -131,7 +137,10 @@ impl Evaluator for Builder {
                     _ => return Ok(EvaluatorReport::rejecting("the commit is not the requested change")),
                 }
             }
-            Ok(EvaluatorReport { observations: vec!["the commit is the requested change".to_owned()], ..EvaluatorReport::default() })
+            Ok(EvaluatorReport {
+                observations: vec!["the commit is the requested change".to_owned()],
+                ..EvaluatorReport::default()
+            })
         })
     }
 }

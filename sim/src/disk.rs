@@ -1,10 +1,9 @@
 //! The storage engine of a simulated node: the product's own simulated engine with a recorder around it. It
-//! can also crash a node at one exact write. With a *planted fault*, a deliberate bug that an invariant must detect,
-//! it breaks a promise of the storage engine.
+//! can also crash a node at one exact write. With a planted fault, it breaks a promise of the storage engine.
 //!
 //! ```text
 //!   node ──write──▶ RecordedEngine ─(fault?)─▶ SimEngine on a SimDisk
-//!                        └─▶ History: votes, applied entries, leaves, as the node assumes them to be stored
+//!                        └─▶ RunObservations: votes, applied entries, leaves, as the node assumes them stored
 //! ```
 //!
 //! The recorder decodes the stored bytes itself, with the record layouts that `log_store`, `record` and `archive`
@@ -23,9 +22,9 @@ use redlatch_store::{Durability, Engine, Family, Op, Row, SimDisk, SimEngine, St
 use redlatch_types::Digest;
 
 use crate::facts;
-use crate::history::{DiskEvent, Elected, History, VoteSeen};
+use crate::history::{DiskEvent, Elected, RunObservations, VoteSeen};
 use crate::organism::node_name;
-use crate::process::Stage;
+use crate::process::RunContext;
 use crate::replayed_messages::PeerMessage;
 use crate::trace::{What, Who, Word};
 
@@ -111,7 +110,7 @@ impl CrashTrap {
 pub struct RecordedEngine {
     inner: SimEngine,
     node: u64,
-    stage: Stage,
+    context: RunContext,
     log: Arc<Mutex<LogMirror>>,
     crash_trap: CrashTrap,
     disk_bug: DiskBug,
@@ -156,7 +155,7 @@ impl RecordedEngine {
     pub fn open(
         disk: &SimDisk,
         node: u64,
-        stage: &Stage,
+        context: &RunContext,
         crash_trap: &CrashTrap,
         disk_bug: DiskBug,
     ) -> Result<RecordedEngine, StorageFault> {
@@ -164,7 +163,7 @@ impl RecordedEngine {
         let mut engine = RecordedEngine {
             inner,
             node,
-            stage: stage.clone(),
+            context: context.clone(),
             log: Arc::default(),
             crash_trap: crash_trap.clone(),
             disk_bug,
@@ -182,7 +181,7 @@ impl RecordedEngine {
             self.mirror().append(&key, &value);
         }
         let opened = DiskEvent::Opened { vote, applied };
-        self.history().disks.entry(self.node).or_default().push(opened);
+        self.observed().disks.entry(self.node).or_default().push(opened);
         if let Some(applied) = applied {
             self.record_applied(applied);
         }
@@ -196,9 +195,9 @@ impl RecordedEngine {
         let reached: Vec<(u64, (u64, Digest))> =
             mirror.entries.range(from..=index).map(|(at, entry)| (*at, *entry)).collect();
         mirror.applied = index;
-        let mut history = self.history();
+        let mut observed = self.observed();
         for (at, entry) in reached {
-            History::observe(&mut history.entries, at, entry, self.node);
+            RunObservations::observe(&mut observed.entries, at, entry, self.node);
         }
     }
 
@@ -213,9 +212,9 @@ impl RecordedEngine {
         let first = mirror.entries.keys().next();
         let from = first.copied().unwrap_or(mirror.applied + 1);
         let log = mirror.entries.clone();
-        let mut history = self.history();
-        let applied = history.entries.keys().next_back().copied();
-        history.elected.entry(term).or_insert(Elected {
+        let mut observed = self.observed();
+        let applied = observed.entries.keys().next_back().copied();
+        observed.elected.entry(term).or_insert(Elected {
             node: self.node,
             from,
             log,
@@ -236,35 +235,35 @@ impl RecordedEngine {
             } else {
                 What::Votes { candidate, term }
             };
-            self.stage.note(Who::Node(self.node), what);
+            self.context.note(Who::Node(self.node), what);
         }
-        let now_us = self.stage.now_us();
+        let now_us = self.context.now_us();
         let is_always_cosigned = summary.leaves.iter().any(|(_, leaf)| facts::is_always_cosigned(leaf));
-        let mut history = self.history();
+        let mut observed = self.observed();
         for (position, leaf) in summary.leaves {
-            if history.take_leaf(now_us, position, &leaf, self.node) {
+            if observed.take_leaf(now_us, position, &leaf, self.node) {
                 let what = facts::leaf_event(position, &leaf);
-                self.stage.note(Who::Node(self.node), what);
+                self.context.note(Who::Node(self.node), what);
             }
         }
         if let Some((size, root)) = summary.cosigned {
             if !is_always_cosigned {
-                history.cosigned.entry(self.node).or_default().insert(size);
+                observed.cosigned.entry(self.node).or_default().insert(size);
             }
-            history.sign(size, root, &node_name(self.node));
+            observed.sign(size, root, &node_name(self.node));
         }
-        let events = history.disks.entry(self.node).or_default();
+        let events = observed.disks.entry(self.node).or_default();
         events.extend(summary.applied.map(DiskEvent::Applied));
         events.extend(summary.vote.map(DiskEvent::Voted));
         if let Some(VoteSeen { term, candidate: Some(leader), committed: true }) = summary.vote {
-            History::observe(&mut history.leaders, term, leader, self.node);
+            RunObservations::observe(&mut observed.leaders, term, leader, self.node);
         }
     }
 
     /// After a real sync: records that everything applied before it is durable.
     fn record_sync(&self, applied: u64) {
-        let mut history = self.history();
-        let events = history.disks.entry(self.node).or_default();
+        let mut observed = self.observed();
+        let events = observed.disks.entry(self.node).or_default();
         events.push(DiskEvent::AppliedSynced(applied));
     }
 
@@ -334,8 +333,8 @@ impl RecordedEngine {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn history(&self) -> MutexGuard<'_, History> {
-        self.stage.history()
+    fn observed(&self) -> MutexGuard<'_, RunObservations> {
+        self.context.observed()
     }
 }
 
@@ -389,7 +388,7 @@ impl BatchSummary {
                     summary.applied = applied_in(value);
                 }
                 Op::Put { family: Family::Meta, key, value } if key == COSIGNED => {
-                    summary.cosigned = head_in(value);
+                    summary.cosigned = tree_head_in(value);
                 }
                 Op::Put { family: Family::Leaves, key, value } => {
                     summary.leaves.extend(index_of(key).map(|at| (at, value.clone())));
@@ -435,7 +434,7 @@ impl Engine for RecordedEngine {
         let this = self.clone();
         async move {
             written.await?;
-            message.into_iter().for_each(|it| this.stage.sent_messages.keep(it));
+            message.into_iter().for_each(|message| this.context.sent_messages.keep(message));
             if write_durability == Durability::Synced {
                 this.record_sync(applied_before);
             } else if skips_sync && this.disk_bug == DiskBug::AppendAnsweredEarly {
@@ -458,14 +457,14 @@ impl Engine for RecordedEngine {
     }
 
     fn show_state(&self, index: u64, state: &State) {
-        let digest = self.stage.show_state(self.node, index, &state.authority);
+        let digest = self.context.show_state(self.node, index, &state.authority);
         if index > self.applied_at_opening {
             let applied = What::Applied {
                 index,
                 leaves: state.log.frontier.size(),
                 state: Word(digest.to_string()[..12].to_owned()),
             };
-            self.stage.note(Who::Node(self.node), applied);
+            self.context.note(Who::Node(self.node), applied);
         }
     }
 }
@@ -496,7 +495,7 @@ fn vote_in(value: &[u8]) -> Option<VoteSeen> {
 }
 
 /// Decodes size and root of the head that was cosigned last.
-fn head_in(value: &[u8]) -> Option<(u64, Digest)> {
+fn tree_head_in(value: &[u8]) -> Option<(u64, Digest)> {
     let head = unframed("cosigned", value).ok()?;
     let (size, root) = head.split_first_chunk::<8>()?;
     Some((u64::from_be_bytes(*size), Digest(root.try_into().ok()?)))
@@ -525,7 +524,7 @@ mod tests {
         let applied = [&2_u64.to_be_bytes()[..], &9_u64.to_be_bytes(), &[0, 1, 2]].concat();
         assert_eq!(applied_in(&framed(&applied)), Some(9));
         let head = [&11_u64.to_be_bytes()[..], &[0; 32]].concat();
-        assert_eq!(head_in(&framed(&head)), Some((11, Digest::ZERO)));
+        assert_eq!(tree_head_in(&framed(&head)), Some((11, Digest::ZERO)));
         assert_eq!((vote_in(b"damaged"), applied_in(b"damaged")), (None, None));
     }
 

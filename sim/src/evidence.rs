@@ -27,7 +27,7 @@ impl Evidence {
     /// Records the next event of the journal.
     pub(crate) fn take(&mut self, position: u64, event: &Event) {
         match event {
-            Event::ConstitutionAmended { constitution: it } => self.rule.clone_from(&it.evidence),
+            Event::ConstitutionAmended { constitution } => self.rule.clone_from(&constitution.evidence),
             _ if self.rule.is_none() => {}
             Event::Frozen { digest, intent, .. } => {
                 self.intents.insert(*digest, (**intent).clone());
@@ -35,8 +35,8 @@ impl Evidence {
             Event::Evidence { act, origination: by } => {
                 self.acts.insert(position, (by.subject_id.clone(), (**act).clone()));
             }
-            Event::GrantDemoted { grant: it, .. } if it.restorable_tier.is_none() => {
-                self.demotions.insert(position, it.subject_id.clone());
+            Event::GrantDemoted { grant, .. } if grant.restorable_tier.is_none() => {
+                self.demotions.insert(position, grant.subject_id.clone());
             }
             _ => {}
         }
@@ -58,7 +58,7 @@ impl Journal {
                 && (step.is_positive() || self.freeze_requests.contains_key(position))
             {
                 check(self, rule, *position, intent)
-                    .map_err(|it| format!("a promotion is {} at {position} {it}", step.step))?;
+                    .map_err(|missing| format!("a promotion is {} at {position} {missing}", step.step))?;
             }
         }
         Ok(())
@@ -68,7 +68,7 @@ impl Journal {
     pub(crate) fn done_between(&self, first: u64, end: u64) -> impl Iterator<Item = &Intent> {
         self.reported
             .range(first..end)
-            .filter(|(_, it)| it.outcome == OutcomeKind::Done && !it.is_rollback)
-            .filter_map(|(_, it)| self.evidence.intents.get(&it.intent))
+            .filter(|(_, report)| report.outcome == OutcomeKind::Done && !report.is_rollback)
+            .filter_map(|(_, report)| self.evidence.intents.get(&report.intent))
     }
 }

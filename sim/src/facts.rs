@@ -33,28 +33,32 @@ fn about(event: &Event) -> String {
         Event::Frozen { digest: intent, intent: record, .. } => {
             format!(" {} by {}", short(intent), record.caller_subject_id)
         }
-        Event::Withdrawn { intent_digest: intent, .. } | Event::Aborted { intent_digest: intent, .. } | Event::Declined { intent_digest: intent, .. } => {
+        Event::Withdrawn { intent_digest: intent, .. }
+        | Event::Aborted { intent_digest: intent, .. }
+        | Event::Declined { intent_digest: intent, .. } => {
             format!(" {}", short(intent))
         }
-        Event::Authorized { authorization: it } => format!(" {}", short(&it.decision.binding.intent_digest)),
-        Event::Prepared { transaction: it, .. } => format!(" {}", short(&it.binding.intent_digest)),
+        Event::Authorized { authorization } => format!(" {}", short(&authorization.decision.binding.intent_digest)),
+        Event::Prepared { transaction, .. } => format!(" {}", short(&transaction.binding.intent_digest)),
         Event::Committed { marker } => format!(" marker {} on {}", marker.marker, short(&marker.intent_digest)),
         Event::EffectClaimed { marker, .. } => format!(" marker {marker}"),
-        Event::RedLatched { receipt, stop: ground, .. } => {
-            let scopes: Vec<String> = ground.scopes.iter().map(ToString::to_string).collect();
+        Event::RedLatched { receipt, stop, .. } => {
+            let scopes: Vec<String> = stop.scopes.iter().map(ToString::to_string).collect();
             format!(" {} of {}", receipt.latch_epoch, scopes.join(" "))
         }
         Event::SafetyTerminal { latch, .. } | Event::OutboxAcknowledged { latch, .. } => {
             format!(" {latch}")
         }
-        Event::StopsReset { stops: grounds } => {
-            let grounds: Vec<String> = grounds.iter().map(ToString::to_string).collect();
-            format!(" of grounds {}", grounds.join(" "))
+        Event::StopsReset { stops } => {
+            let stops: Vec<String> = stops.iter().map(ToString::to_string).collect();
+            format!(" of grounds {}", stops.join(" "))
         }
-        Event::Mission { record: it } => format!(" {} {} {}", it.mission.id(), it.event_number, it.change.word()),
-        Event::Queue { record: it, .. } => {
-            let change = it.end().map_or((&it.change).into(), |end| end.cause.word());
-            format!(" {} {change}", &it.request_id.to_string()[..12])
+        Event::Mission { record } => {
+            format!(" {} {} {}", record.mission.id(), record.event_number, record.change.word())
+        }
+        Event::Queue { record, .. } => {
+            let change = record.end().map_or((&record.change).into(), |end| end.cause.word());
+            format!(" {} {change}", &record.request_id.to_string()[..12])
         }
         Event::Evidence { act, origination: by } => format!(" {} by {}", act.word(), by.subject_id),
         _ => String::new(),

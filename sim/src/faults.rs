@@ -1,7 +1,7 @@
-//! Faults of nodes and of the network between them. They are drawn from the seed, written into the trace and
+//! Faults of nodes and of the network between them. They are generated from the seed, written into the trace and
 //! carried out by the world.
 //!
-//! The first number of most faults is the number of a node. A drawn fault can be impossible, such as the pause of a
+//! The first field of most faults is the number of a node. A generated fault can be impossible, such as the pause of a
 //! node that is down. The world then does nothing. Faults may cut off a majority of the nodes, because liveness is
 //! checked only after all faults have ended.
 
@@ -16,8 +16,13 @@ use crate::seed::Rng;
 pub enum Fault {
     /// Kills a node with SIGKILL. The operating system keeps running, so written pages survive.
     Kill(u64),
-    /// Cuts the power of a node. This many of its oldest unsynced writes survive.
-    PowerLoss(u64, usize),
+    /// Cuts the power of a node.
+    PowerLoss {
+        /// The node.
+        node: u64,
+        /// How many of its oldest unsynced writes survive.
+        keep: usize,
+    },
     /// Cuts the power of all nodes at once. This many unsynced writes survive on each.
     PowerLossEverywhere(usize),
     /// Starts every node that is down.
@@ -36,16 +41,28 @@ pub enum Fault {
     Pause(u64),
     /// Resumes all paused processes.
     ResumeAll,
-    /// Slows a node's disk: its fsyncs take up to this many milliseconds.
-    SlowDisk(u64, u64),
+    /// Slows a node's disk.
+    SlowDisk {
+        /// The node.
+        node: u64,
+        /// The longest time of an fsync.
+        ms: u64,
+    },
     /// Makes a node's next fsync fail with EIO.
     FailedSync(u64),
     /// Leaves room for this many bytes on a node's disk.
     FullDisk(u64, u64),
     /// Frees the disks of all nodes.
     FreeDisks,
-    /// Sets a node's clock: milliseconds that it is ahead, and its speed in percent.
-    Clock(u64, i64, u32),
+    /// Sets a node's clock.
+    Clock {
+        /// The node.
+        node: u64,
+        /// How far the clock is ahead.
+        ahead_ms: i64,
+        /// Its speed, in percent of the true speed.
+        percent: u32,
+    },
     /// Slows the network: messages take up to this many milliseconds.
     SlowNetwork(u64),
     /// Delivers an earlier message between nodes again, to this node. The number counts back from the latest
@@ -60,7 +77,7 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Fault::Kill(node) => write!(f, "kill n{node}"),
-            Fault::PowerLoss(node, keep) => write!(f, "power loss n{node} keeping {keep}"),
+            Fault::PowerLoss { node, keep } => write!(f, "power loss n{node} keeping {keep}"),
             Fault::PowerLossEverywhere(keep) => write!(f, "power loss everywhere keeping {keep}"),
             Fault::StartAll => f.write_str("start all"),
             Fault::Isolate(node) => write!(f, "isolate n{node}"),
@@ -70,11 +87,11 @@ impl fmt::Display for Fault {
             Fault::Heal => f.write_str("heal"),
             Fault::Pause(node) => write!(f, "pause n{node}"),
             Fault::ResumeAll => f.write_str("resume all"),
-            Fault::SlowDisk(node, ms) => write!(f, "disk of n{node} takes {ms} ms"),
+            Fault::SlowDisk { node, ms } => write!(f, "disk of n{node} takes {ms} ms"),
             Fault::FailedSync(node) => write!(f, "next fsync of n{node} fails"),
             Fault::FullDisk(node, left) => write!(f, "room for {left} bytes on n{node}"),
             Fault::FreeDisks => f.write_str("free disks"),
-            Fault::Clock(node, ahead, percent) => {
+            Fault::Clock { node, ahead_ms: ahead, percent } => {
                 write!(f, "clock of n{node} is ahead by {ahead} ms and runs at {percent} %")
             }
             Fault::SlowNetwork(ms) => write!(f, "messages take {ms} ms"),
@@ -95,7 +112,7 @@ impl Fault {
         Some(match *words {
             ["kill", who] => Fault::Kill(node(who)?),
             ["power", "loss", "everywhere", "keeping", keep] => Fault::PowerLossEverywhere(keep.parse().ok()?),
-            ["power", "loss", who, "keeping", keep] => Fault::PowerLoss(node(who)?, keep.parse().ok()?),
+            ["power", "loss", who, "keeping", keep] => Fault::PowerLoss { node: node(who)?, keep: keep.parse().ok()? },
             ["start", "all"] => Fault::StartAll,
             ["isolate", who] => Fault::Isolate(node(who)?),
             ["one", "way", from, "to", to] => Fault::OneWay(node(from)?, node(to)?),
@@ -104,13 +121,13 @@ impl Fault {
             ["heal"] => Fault::Heal,
             ["pause", who] => Fault::Pause(node(who)?),
             ["resume", "all"] => Fault::ResumeAll,
-            ["disk", "of", who, "takes", ms, "ms"] => Fault::SlowDisk(node(who)?, ms.parse().ok()?),
+            ["disk", "of", who, "takes", ms, "ms"] => Fault::SlowDisk { node: node(who)?, ms: ms.parse().ok()? },
             ["next", "fsync", "of", who, "fails"] => Fault::FailedSync(node(who)?),
             ["room", "for", left, "bytes", "on", who] => Fault::FullDisk(node(who)?, left.parse().ok()?),
             ["free", "disks"] => Fault::FreeDisks,
             ["clock", ..] => {
                 let (who, ahead_ms, percent) = clock_in(words)?;
-                Fault::Clock(node(&who)?, ahead_ms, percent)
+                Fault::Clock { node: node(&who)?, ahead_ms, percent }
             }
             ["messages", "take", ms, "ms"] => Fault::SlowNetwork(ms.parse().ok()?),
             ["message", "for", who, "sent", ago, "ago", "comes", "again"] => {
@@ -135,14 +152,14 @@ pub(crate) fn node_number(name: &str, nodes: &Nodes) -> Option<u64> {
     nodes.clone().find(|node| node_name(*node) == name)
 }
 
-/// Draws the details of one kind of fault.
+/// Generates the details of one kind of fault.
 type Make = fn(&mut Rng, Nodes) -> Fault;
 
 /// Weights of the random mix. Repairs outweigh faults, so that faults do not pile up and a run spends
 /// time in every state between healthy and broken.
 const WEIGHTS: [(u64, Make); 18] = [
     (8, |rng, nodes| Fault::Kill(rng.within(nodes))),
-    (6, |rng, nodes| Fault::PowerLoss(rng.within(nodes), surviving_writes(rng))),
+    (6, |rng, nodes| Fault::PowerLoss { node: rng.within(nodes), keep: surviving_writes(rng) }),
     (4, |rng, _| Fault::PowerLossEverywhere(surviving_writes(rng))),
     (22, |_, _| Fault::StartAll),
     (8, |rng, nodes| Fault::Isolate(rng.within(nodes))),
@@ -157,7 +174,7 @@ const WEIGHTS: [(u64, Make); 18] = [
     (16, |_, _| Fault::Heal),
     (4, |rng, nodes| Fault::Pause(rng.within(nodes))),
     (8, |_, _| Fault::ResumeAll),
-    (6, |rng, nodes| Fault::SlowDisk(rng.within(nodes), rng.between(1, 120))),
+    (6, |rng, nodes| Fault::SlowDisk { node: rng.within(nodes), ms: rng.between(1, 120) }),
     (3, |rng, nodes| Fault::FailedSync(rng.within(nodes))),
     (3, |rng, nodes| Fault::FullDisk(rng.within(nodes), rng.below(20_000))),
     (8, |_, _| Fault::FreeDisks),
@@ -167,8 +184,8 @@ const WEIGHTS: [(u64, Make); 18] = [
     (10, |rng, nodes| Fault::Replay(rng.within(nodes), message_age(rng))),
 ];
 
-/// Draws the next fault in a world with these nodes.
-pub fn draw(rng: &mut Rng, nodes: Nodes) -> Fault {
+/// Generates the next fault in a world with these nodes.
+pub fn generate(rng: &mut Rng, nodes: Nodes) -> Fault {
     let total = WEIGHTS.iter().map(|(weight, _)| weight).sum();
     let mut roll = rng.below(total);
     for (weight, make) in WEIGHTS {
@@ -211,9 +228,9 @@ fn clock_fault(rng: &mut Rng, nodes: Nodes) -> Fault {
     let percent = [50, 80, 100, 100, 120, 200];
     let percent = rng.one_of(&percent).unwrap_or(100);
     match rng.below(3) {
-        0 => Fault::Clock(node, ahead, percent),
-        1 => Fault::Clock(node, -ahead, percent),
-        _ => Fault::Clock(node, 0, 100),
+        0 => Fault::Clock { node, ahead_ms: ahead, percent },
+        1 => Fault::Clock { node, ahead_ms: -ahead, percent },
+        _ => Fault::Clock { node, ahead_ms: 0, percent: 100 },
     }
 }
 
@@ -229,7 +246,7 @@ mod tests {
         let mut rng = Seed(5).rng("faults");
         let mut kinds = BTreeSet::new();
         for _ in 0..2_000 {
-            let fault = draw(&mut rng, 1..=5);
+            let fault = generate(&mut rng, 1..=5);
             if let Fault::OneWay(from, to) | Fault::HalfOpen(from, to) = fault {
                 assert!(from != to && (1..=5).contains(&to), "{fault}");
             }

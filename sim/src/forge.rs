@@ -1,7 +1,7 @@
 //! The forge behind the simulated relay. A push can arrive after its client has given up, or was killed.
 //!
-//! The forge keeps its refs in [`crate::refs`]. Each ref has a *fence*: a helper branch that a push must move together
-//! with the ref. The relay makes a delayed push fail by moving the fence first.
+//! The forge keeps its refs in [`crate::refs`]. A push must move the ref together with its fence, so the relay makes a
+//! delayed push fail by moving the fence first.
 //!
 //! Delayed pushes wait in a list. Whenever a ref or a fence is read, the pushes that are due are delivered first.
 
@@ -16,7 +16,7 @@ use redlatch_types::records::{Intent, RollbackOrder, Text};
 use redlatch_types::{Bytes, Digest, IntentDigest};
 
 use crate::history::AllowedPush;
-use crate::process::Stage;
+use crate::process::RunContext;
 use crate::refs::Remote;
 
 /// How long a relay waits for the answer to a push.
@@ -50,20 +50,20 @@ pub(crate) struct Push {
 
 /// The forge as one relay sees it.
 pub(crate) struct SimForge {
-    stage: Stage,
+    context: RunContext,
     /// Whether this relay also asks the actuator. It is recorded with each push, for the invariants.
     asks_actuator: bool,
 }
 
 impl SimForge {
-    pub(crate) fn new(stage: &Stage, asks_actuator: bool) -> SimForge {
-        SimForge { stage: stage.clone(), asks_actuator }
+    pub(crate) fn new(context: &RunContext, asks_actuator: bool) -> SimForge {
+        SimForge { context: context.clone(), asks_actuator }
     }
 
     /// Delivers the pushes that are due, and returns the refs.
     pub(crate) fn deliver(&self) -> Remote {
-        let (refs, now_us) = (Remote::new(&self.stage), self.stage.now_us());
-        let due: Vec<_> = self.with(|it| it.underway.extract_if(..(now_us + 1, 0), |_, _| true).collect());
+        let (refs, now_us) = (Remote::new(&self.context), self.context.now_us());
+        let due: Vec<_> = self.with(|forge| forge.underway.extract_if(..(now_us + 1, 0), |_, _| true).collect());
         for (_, push) in due {
             let reference = &push.wanted.reference;
             if self.stored_fence(reference) == push.from && refs.push(&push.wanted, push.intent) {
@@ -75,16 +75,16 @@ impl SimForge {
 
     /// Reads or changes the state of the forge.
     pub(crate) fn with<T>(&self, change: impl FnOnce(&mut ForgeState) -> T) -> T {
-        self.stage.refs.with_forge(change)
+        self.context.refs.with_forge(change)
     }
 
     fn stored_fence(&self, reference: &Text) -> Fence {
-        self.with(|it| it.fences.get(reference).cloned().unwrap_or_default())
+        self.with(|forge| forge.fences.get(reference).cloned().unwrap_or_default())
     }
 
     fn set_fence(&self, reference: &Text, from: &Fence, marker: u64, is_closed: bool) {
         let fence = Fence { head: child_of(&from.head.0), marker, is_closed };
-        self.with(|it| it.fences.insert(reference.clone(), fence));
+        self.with(|forge| forge.fences.insert(reference.clone(), fence));
     }
 
     /// Identifies the files of a commit. That is the commit's own id, or for a revert the id of the restored commit.
@@ -125,7 +125,7 @@ impl Forge for SimForge {
         let head = self.tip(&reference)?;
         if self.has_same_files(&head, &order.new.0)? {
             let (new, files) = (child_of(&head), self.files_of(&order.old.0));
-            self.with(|it| it.reverts.insert(new.0.clone(), files));
+            self.with(|forge| forge.reverts.insert(new.0.clone(), files));
             self.deliver().move_ref(&RequestedMove { reference, old: Bytes(head), new }, order.intent_digest, true);
         }
         Ok(())
@@ -136,20 +136,21 @@ impl Forge for SimForge {
     }
 
     async fn push(&self, wanted: &RequestedMove, from: &Fence, marker: u64) -> Result<(), PushFailure> {
-        let at_us = self.stage.now_us();
+        let at_us = self.context.now_us();
         let intent = {
-            let mut history = self.stage.history();
-            let landing = history.journal.landings.iter().find(|(_, it)| it.wanted == *wanted);
+            let mut observed = self.context.observed();
+            let landing = observed.journal.landings.iter().find(|(_, it)| it.wanted == *wanted);
             let intent = *landing.expect("a relay pushes only landings of the journal").0;
-            history.gate.let_through.push(AllowedPush { at_us, intent, asks_actuator: self.asks_actuator });
+            observed.gate.let_through.push(AllowedPush { at_us, intent, asks_actuator: self.asks_actuator });
             intent
         };
-        let delay = self.with(|it| {
-            let delay = it.delays.pop().unwrap_or(PUSH_TIME);
+        let delay = self.with(|forge| {
+            let delay = forge.delays.pop().unwrap_or(PUSH_TIME);
             let arrival = at_us + u64::try_from(delay.as_micros()).expect("a short delay");
-            it.pushes += 1;
-            it.underway
-                .insert((arrival, it.pushes), Push { wanted: wanted.clone(), from: from.clone(), marker, intent });
+            forge.pushes += 1;
+            forge
+                .underway
+                .insert((arrival, forge.pushes), Push { wanted: wanted.clone(), from: from.clone(), marker, intent });
             delay
         });
         world::sleep(delay.min(ANSWER_TIMEOUT)).await;

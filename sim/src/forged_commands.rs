@@ -18,7 +18,7 @@ pub enum Forgery {
     GreenBeforeTheFreeze,
     /// Only two verifiers approve.
     TwoVotes,
-    /// The seal sheet, the list of sealed votes, has a different vote in place of one that the decision counts.
+    /// The seal list has a different vote in place of one that the decision counts.
     AnotherSheet,
     /// The signed record leaves out a vote.
     HiddenVote,

@@ -1,10 +1,10 @@
 //! The simulated git server on which the git gate runs. Clients push committed landings, and the product's gate allows
-//! or refuses each push. The gate's service works in *rounds*: it reports the outcomes of interrupted pushes, and
+//! or refuses each push. The gate's service regularly reports the outcomes of interrupted pushes, and
 //! carries out the rollbacks that stops have ordered.
 //!
 //! ```text
 //!   COMMIT ─▶ push ─▶ ask actuator, permit, claim, ask nodes ─▶ git moves the ref ─▶ outcome
-//!               └─ retried later, if the answer was unclear       rounds: claims left by killed pushes, rollbacks
+//!               └─ retried later, if the answer was unclear       service: claims left by killed pushes, rollbacks
 //! ```
 //!
 //! [`Refs`] takes the place of git. If the repository is on a forge, two relays run in place of the hooks. In a world
@@ -26,7 +26,8 @@ use redlatch_gate::relay::relay;
 use redlatch_gate::rules::binding::{GateIdentity, RequestedMove};
 use redlatch_gate::state::{GateState, PusherId};
 use redlatch_gate::{
-    GateTimeLimits, Gate, GateError, GateParts, ExecutorHost, GateRefusal, check_tip, is_due, let_through, reconcile, settle,
+    ExecutorHost, Gate, GateError, GateParts, GateRefusal, GateTimeLimits, check_tip, is_due, let_through, reconcile,
+    settle,
 };
 use redlatch_service::store::{SimDisk, SimStore};
 use redlatch_types::roster_chain::RosterChain;
@@ -37,7 +38,7 @@ use crate::forge::SimForge;
 use crate::history::AllowedPush;
 use crate::organism::{GATE, REPOSITORY};
 use crate::parties::{HOLD_LINE, nodes};
-use crate::process::{Stage, credentials};
+use crate::process::{RunContext, credentials};
 use crate::refs::Remote;
 use crate::seed::Rng;
 use crate::trace::Who;
@@ -46,34 +47,34 @@ use crate::trace::Who;
 const CLIENTS: u64 = 2;
 /// Pause between two searches for committed landings.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Pause between two rounds of the service, in milliseconds.
-const ROUND_MS: u64 = 3_000;
-/// Longest pause between two rounds of an effector, in milliseconds.
-const EFFECTOR_ROUND_MS: u64 = 500;
-/// In every fifth round the service checks everything, even if no rollback is open.
-const FULL_ROUND_EVERY: u64 = 5;
+/// Pause between two passes of the service, in milliseconds.
+const SERVICE_PAUSE_MS: u64 = 3_000;
+/// Longest pause between two passes of an effector, in milliseconds.
+const EFFECTOR_PAUSE_MS: u64 = 500;
+/// In every fifth pass the service checks everything, even if no rollback is open.
+const FULL_PASS_EVERY: u64 = 5;
 /// The longest time that git takes to move an allowed ref, in milliseconds.
 const GIT_MS: u64 = 40;
 
 /// The host of the gate, which remembers the rosters.
 #[derive(Clone)]
 pub(crate) struct GateHost {
-    stage: Stage,
+    context: RunContext,
     rosters: Arc<Mutex<RosterChain>>,
 }
 
 impl GateHost {
     /// A host that knows only the roster of the genesis.
-    pub(crate) fn new(stage: &Stage) -> GateHost {
-        let first = RosterChain::of_genesis(&stage.organism.genesis);
-        GateHost { stage: stage.clone(), rosters: Arc::new(Mutex::new(first.expect("the genesis has a roster"))) }
+    pub(crate) fn new(context: &RunContext) -> GateHost {
+        let first = RosterChain::of_genesis(&context.organism.genesis);
+        GateHost { context: context.clone(), rosters: Arc::new(Mutex::new(first.expect("the genesis has a roster"))) }
     }
 
     /// The address at which the gate asks the actuator. With an odd seed the gate has no such address, and
     /// the nodes alone must stop it.
     fn actuator(&self) -> Option<&'static str> {
-        let knows_actuator = self.stage.organism.seed.0.is_multiple_of(2);
-        (knows_actuator || self.stage.history().gate.has_effectors).then_some(HOLD_LINE)
+        let knows_actuator = self.context.organism.seed.0.is_multiple_of(2);
+        (knows_actuator || self.context.observed().gate.has_effectors).then_some(HOLD_LINE)
     }
 }
 
@@ -85,7 +86,7 @@ impl ExecutorHost for GateHost {
     }
 
     fn notify(&self, what: &str) {
-        self.stage.note(Who::Party(GATE), what);
+        self.context.note(Who::Party(GATE), what);
     }
 }
 
@@ -104,16 +105,16 @@ struct Running {
 /// # Errors
 /// The reason for which the service ended.
 pub(crate) async fn run(host: GateHost, disk: SimDisk) -> Result<(), String> {
-    Remote::new(&host.stage).boot();
+    Remote::new(&host.context).boot();
     let running = Arc::new(Running { host, disk, finished_landings: Mutex::default() });
-    let has_effectors = running.stage().history().gate.has_effectors;
+    let has_effectors = running.context().observed().gate.has_effectors;
     if has_effectors {
         // A second effector competes with the first. It gets an empty disk at each start.
         let second = Arc::clone(&running);
         world::spawn(async move { second.run_effector(&SimDisk::new(), "second effector").await });
         running.run_effector(&running.disk, "effector").await;
     }
-    if running.stage().refs.are_on_a_forge() {
+    if running.context().refs.are_on_a_forge() {
         // A second relay competes with the first. It gets an empty disk at each start.
         let second = Arc::clone(&running);
         world::spawn(async move { second.run_relay(&SimDisk::new(), "second relay").await });
@@ -128,24 +129,24 @@ pub(crate) async fn run(host: GateHost, disk: SimDisk) -> Result<(), String> {
 }
 
 impl Running {
-    fn stage(&self) -> &Stage {
-        &self.host.stage
+    fn context(&self) -> &RunContext {
+        &self.host.context
     }
 
     /// A random generator for one purpose. It depends on the current time, so it differs after each restart.
     fn rng(&self, purpose: &str) -> Rng {
-        let stage = self.stage();
-        let purpose = format!("{purpose} of the gate since {}", stage.now_us());
-        stage.organism.seed.rng(&purpose)
+        let context = self.context();
+        let purpose = format!("{purpose} of the gate since {}", context.now_us());
+        context.organism.seed.rng(&purpose)
     }
 
     fn remote(&self) -> Remote {
-        Remote::new(self.stage())
+        Remote::new(self.context())
     }
 
     /// Loads the gate, as each of its processes does.
     fn gate(&self) -> Result<Gate, Failure> {
-        let organism = &self.stage().organism;
+        let organism = &self.context().organism;
         let rosters = self.host.rosters.lock();
         let rosters = rosters.unwrap_or_else(PoisonError::into_inner).clone();
         Gate::new(GateParts {
@@ -184,7 +185,7 @@ impl Running {
                 Err(error) => error.to_string(),
             };
             let what = format_args!("push to {}: {what}", wanted.reference);
-            self.stage().note(Who::Party(GATE), what);
+            self.context().note(Who::Party(GATE), what);
             let should_retry = result.is_err_and(|error| may_pass_later(&error));
             if !should_retry {
                 let mut finished_landings = self.finished_landings.lock().unwrap_or_else(PoisonError::into_inner);
@@ -196,9 +197,9 @@ impl Running {
     /// Committed landings that may still be pushed.
     fn open_landings(&self) -> Vec<(IntentDigest, RequestedMove)> {
         let finished_landings = self.finished_landings.lock().unwrap_or_else(PoisonError::into_inner);
-        let history = self.stage().history();
-        let landings = history.journal.landings.iter();
-        let open = landings.filter(|(intent, it)| it.is_committed && !finished_landings.contains(intent));
+        let observed = self.context().observed();
+        let landings = observed.journal.landings.iter();
+        let open = landings.filter(|(intent, landing)| landing.is_committed && !finished_landings.contains(intent));
         open.map(|(intent, it)| (*intent, it.wanted.clone())).collect()
     }
 
@@ -219,7 +220,7 @@ impl Running {
         git_time: Duration,
         push: &PusherId,
     ) -> Result<(), GateError> {
-        let (stage, refs) = (self.stage(), &self.remote());
+        let (context, refs) = (self.context(), &self.remote());
         let mut gate = self.gate()?;
         let possible_holds = gate.check_holds_early(intent).await?;
         gate.catch_up().await?;
@@ -230,10 +231,10 @@ impl Running {
         let state = self.lock_state(deadline).await?;
         let_through(&mut gate, refs, &state, &permit, push.clone()).await?;
         drop(state);
-        let at_us = stage.now_us();
-        stage.note(Who::Party(GATE), format_args!("allows the push of {intent}"));
+        let at_us = context.now_us();
+        context.note(Who::Party(GATE), format_args!("allows the push of {intent}"));
         let allowed = AllowedPush { at_us, intent, asks_actuator: self.host.actuator().is_some() };
-        stage.history().gate.let_through.push(allowed);
+        context.observed().gate.let_through.push(allowed);
         world::sleep(git_time).await;
         if !refs.push(wanted, intent) {
             return Err(Refusal::StaleHead.into());
@@ -244,17 +245,17 @@ impl Running {
         };
         // The service later reports what cannot be reported now.
         if let Err(error) = reported {
-            stage.note(Who::Party(GATE), format_args!("not reported yet: {error}"));
+            context.note(Who::Party(GATE), format_args!("not reported yet: {error}"));
         }
         Ok(())
     }
 
     /// Runs a relay until its host is killed.
     async fn run_relay(&self, disk: &SimDisk, name: &str) {
-        let (forge, mut rng) = (SimForge::new(self.stage(), self.host.actuator().is_some()), self.rng(name));
+        let (forge, mut rng) = (SimForge::new(self.context(), self.host.actuator().is_some()), self.rng(name));
         loop {
-            world::sleep(Duration::from_millis(rng.below(ROUND_MS))).await;
-            let round = async {
+            world::sleep(Duration::from_millis(rng.below(SERVICE_PAUSE_MS))).await;
+            let pass = async {
                 let mut gate = self.gate()?;
                 gate.catch_up().await?;
                 let survey = gate.survey(|| Ok(forge.deliver().all())).await?;
@@ -263,56 +264,56 @@ impl Running {
                 let state = GateState::lock(|| disk.open(), gate.time_limits().deadline).await?;
                 relay(&mut gate, &forge, &state).await
             };
-            match round.await {
+            match pass.await {
                 Ok(pending_work) => self.remote().record_pending_work(pending_work),
-                Err(error) => self.stage().note(Who::Party(GATE), format_args!("{name}: {error}")),
+                Err(error) => self.context().note(Who::Party(GATE), format_args!("{name}: {error}")),
             }
         }
     }
 
     /// Runs an effector until its host is killed.
     async fn run_effector(&self, disk: &SimDisk, name: &str) {
-        let (programs, mut rng) = (SimPrograms(self.stage().clone()), self.rng(name));
+        let (programs, mut rng) = (SimPrograms(self.context().clone()), self.rng(name));
         loop {
-            world::sleep(Duration::from_millis(rng.below(EFFECTOR_ROUND_MS))).await;
-            let round = async {
+            world::sleep(Duration::from_millis(rng.below(EFFECTOR_PAUSE_MS))).await;
+            let pass = async {
                 let mut gate = self.gate()?;
                 gate.catch_up().await?;
                 let state = GateState::lock(|| disk.open(), gate.time_limits().deadline).await?;
                 for intent in open_calls(&gate, &state).await?.due {
                     // Wait until the other effector has seen the call too, so that both try to claim it.
-                    world::sleep(Duration::from_millis(EFFECTOR_ROUND_MS)).await;
+                    world::sleep(Duration::from_millis(EFFECTOR_PAUSE_MS)).await;
                     execute_call(&mut gate, &programs, &state, intent).await?;
                 }
                 Ok::<(), GateError>(())
             };
-            if let Err(error) = round.await {
-                self.stage().note(Who::Party(GATE), format_args!("{name}: {error}"));
+            if let Err(error) = pass.await {
+                self.context().note(Who::Party(GATE), format_args!("{name}: {error}"));
             }
         }
     }
 
-    /// Runs the rounds of the gate's service.
+    /// Runs the passes of the gate's service.
     async fn run_service(&self) -> Result<(), String> {
         let mut gate = self.gate().map_err(|failure| failure.text)?;
         let mut rng = self.rng("rounds");
-        // Delay the first round at random, so that a new push may arrive before an interrupted push is settled.
-        world::sleep(Duration::from_millis(rng.below(ROUND_MS))).await;
-        let mut round = 0_u64;
+        // Delay the first pass at random, so that a new push may arrive before an interrupted push is settled.
+        world::sleep(Duration::from_millis(rng.below(SERVICE_PAUSE_MS))).await;
+        let mut pass = 0_u64;
         loop {
-            let is_full = round.is_multiple_of(FULL_ROUND_EVERY);
-            if let Err(error) = self.run_round(&mut gate, is_full).await {
+            let is_full = pass.is_multiple_of(FULL_PASS_EVERY);
+            if let Err(error) = self.reconcile_once(&mut gate, is_full).await {
                 let what = format_args!("not settled yet: {error}");
-                self.stage().note(Who::Party(GATE), what);
+                self.context().note(Who::Party(GATE), what);
             }
-            world::sleep(Duration::from_millis(ROUND_MS)).await;
-            round += 1;
+            world::sleep(Duration::from_millis(SERVICE_PAUSE_MS)).await;
+            pass += 1;
         }
     }
 
-    /// Reports the outcomes of interrupted pushes, and carries out ordered rollbacks. A full round also updates the
-    /// roster. Any other round does nothing unless a rollback is due.
-    async fn run_round(&self, gate: &mut Gate, is_full: bool) -> Result<(), GateError> {
+    /// Reports the outcomes of interrupted pushes, and carries out ordered rollbacks. A full pass also updates the
+    /// roster. Any other pass does nothing unless a rollback is due.
+    async fn reconcile_once(&self, gate: &mut Gate, is_full: bool) -> Result<(), GateError> {
         if is_full {
             gate.follow_roster().await.ignore("the known roster stays valid");
         }
@@ -332,7 +333,10 @@ impl Running {
 fn may_pass_later(error: &GateError) -> bool {
     match error {
         GateError::Refused(refused) => {
-            matches!(refused, GateRefusal::NotCommitted | GateRefusal::NotProven | GateRefusal::Journal(Refusal::UnknownIntent))
+            matches!(
+                refused,
+                GateRefusal::NotCommitted | GateRefusal::NotProven | GateRefusal::Journal(Refusal::UnknownIntent)
+            )
         }
         _ => true,
     }

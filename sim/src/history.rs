@@ -3,10 +3,6 @@
 //!
 //! This file only records, and [`crate::invariants`] checks the record. A test can therefore build a record of its own
 //! and check one invariant on it.
-//!
-//! The word *history* has two meanings here. The type `History` is the record of a run. A *history of the journal*
-//! lasts from the founding or a recovery until the next recovery, and each one gets its own `History`.
-//! A run has *settled* when its faults have ended and the nodes have caught up with each other.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 
@@ -92,8 +88,8 @@ pub struct StatusSeen {
 pub struct BallotSeen {
     /// Digest of the signed vote.
     pub vote: Digest,
-    /// Digest of the seal sheet, the list of sealed votes, under which the vote was opened, if it was opened.
-    pub sheet: Option<Digest>,
+    /// Digest of the seal list under which the vote was opened, if it was opened.
+    pub seal_list: Option<Digest>,
     /// The commitments to this ballot's nonces.
     pub nonces: Vec<NonceSeen>,
     /// Signing packages for which the verifier released a share.
@@ -103,7 +99,7 @@ pub struct BallotSeen {
 impl BallotSeen {
     /// A ballot that contains only a vote.
     pub fn of(vote: Digest) -> BallotSeen {
-        BallotSeen { vote, sheet: None, nonces: Vec::new(), packages: Vec::new() }
+        BallotSeen { vote, seal_list: None, nonces: Vec::new(), packages: Vec::new() }
     }
 }
 
@@ -112,8 +108,8 @@ impl BallotSeen {
 pub struct NonceSeen {
     /// The verifier's boot to which the nonce belongs.
     pub boot: u64,
-    /// Number of the *issue*: a batch of nonces that a verifier generates at once for an intent.
-    pub issue: u64,
+    /// Number of the batch in which the verifier generated the nonce.
+    pub batch: u64,
     /// Digest of the commitment.
     pub commitment: Digest,
 }
@@ -177,7 +173,7 @@ pub struct GateSeen {
 
 /// The journal of one node after the run has settled.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settled {
+pub struct FinalJournal {
     /// Digest of each leaf, from position 0 on.
     pub leaves: Vec<Digest>,
     /// Digest of the state.
@@ -203,11 +199,11 @@ pub type Observed<T> = BTreeMap<T, BTreeSet<u64>>;
 /// Everything that was recorded in a run. If the nodes lose the journal, its next history has a record of its
 /// own.
 #[derive(Clone, Debug, Default)]
-pub struct History {
+pub struct RunObservations {
     /// Number of the journal's history.
     pub number: u64,
     /// The record of the previous, lost history. `None` in the first history.
-    pub earlier: Option<Box<History>>,
+    pub earlier: Option<Box<RunObservations>>,
     /// Number of leaves that this history keeps of the earlier one.
     pub kept: u64,
     /// Size and Merkle root of the kept leaves, from two sources: the backup, and the act that the root key signed. If
@@ -238,7 +234,7 @@ pub struct History {
     pub journal: Journal,
     /// By index of an applied entry: fingerprint of the state after it.
     pub states: BTreeMap<u64, Observed<Digest>>,
-    /// By mission and head: the mission's path in the state. The path is the current step, followed by the
+    /// By mission and event number: the mission's path in the state. The path is the current step, followed by the
     /// branches that interrupt it.
     pub mission_paths: BTreeMap<(MissionNumber, u64), Vec<MissionPosition>>,
     /// By node: sizes of the heads that it cosigned. Heads right after a stop are left out, because every
@@ -267,14 +263,14 @@ pub struct History {
     /// When the invariants were last checked, in microseconds.
     pub checked_us: u64,
     /// By node: its journal after the run has settled.
-    pub settled: BTreeMap<u64, Settled>,
+    pub final_journals: BTreeMap<u64, FinalJournal>,
 }
 
-impl History {
+impl RunObservations {
     /// Begins the record of the history that follows the lost history `earlier`, and keeps the leaves `kept`. Verifiers
     /// and the gate keep their stores, so their parts of the record are copied.
-    pub fn after(earlier: History, kept: &[Vec<u8>]) -> History {
-        let mut next = History {
+    pub fn after(earlier: RunObservations, kept: &[Vec<u8>]) -> RunObservations {
+        let mut next = RunObservations {
             number: earlier.number + 1,
             kept: kept.len() as u64,
             ballots: earlier.ballots.clone(),
@@ -284,7 +280,7 @@ impl History {
                 let_through: Vec::new(),
                 ..earlier.gate.clone()
             },
-            ..History::default()
+            ..RunObservations::default()
         };
         for (position, leaf) in (0..).zip(kept) {
             let written_us = earlier.written.get(&position).copied();
@@ -300,10 +296,10 @@ impl History {
         map.entry(key).or_default().entry(value).or_default().insert(node);
     }
 
-    /// Records the path of the mission that holds the slot, unless a path is already recorded for its head.
+    /// Records the path of the mission that holds the slot, unless a path is already recorded for its last event.
     pub fn take_mission_path(&mut self, authority: &Authority) {
         let slot = authority.mission_in_slot();
-        if let Some((number, mission)) = slot.and_then(|it| Some((it, authority.mission(it)?))) {
+        if let Some((number, mission)) = slot.and_then(|number| Some((number, authority.mission(number)?))) {
             let paths = self.mission_paths.entry((number, mission.event_number));
             paths.or_insert_with(|| mission.path.clone());
         }
@@ -322,7 +318,7 @@ impl History {
             return self.sign(head.size, head.root, who);
         }
         let earlier = self.earlier.as_ref();
-        let signers = earlier.and_then(|it| it.heads.get(&head.size)?.get(&head.root));
+        let signers = earlier.and_then(|earlier| earlier.heads.get(&head.size)?.get(&head.root));
         if !signers.is_some_and(|it| it.contains(who)) {
             self.outdated_heads.insert((who.to_owned(), head.size));
         }
@@ -330,7 +326,7 @@ impl History {
 
     /// Records a leaf that a node has written. Returns whether it is the first leaf at its position.
     pub fn take_leaf(&mut self, now_us: u64, position: u64, leaf: &[u8], node: u64) -> bool {
-        History::observe(&mut self.leaves, position, Digest::of(leaf), node);
+        RunObservations::observe(&mut self.leaves, position, Digest::of(leaf), node);
         let btree_map::Entry::Vacant(first) = self.facts.entry(position) else {
             return false;
         };

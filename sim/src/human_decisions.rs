@@ -6,8 +6,7 @@
 //!                      └▶ votes of the quorum ────────────────────────────┘
 //! ```
 //!
-//! A person first asks the journal for a *challenge*, and then approves or declines by signing it with a passkey. All
-//! signatures are real.
+//! All signatures are real, including those of the persons' passkeys.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::Governance;
@@ -50,7 +49,7 @@ impl Organism {
         let proposer = proposer(authority, &payload);
         let gate = payload.class().is_external().then(|| subject(GATE));
         let candidate = payload.land().map(LandPayload::candidate_digest);
-        let evidence = candidate.map(|it| self.gate_receipt(it).evidence_digest());
+        let evidence = candidate.map(|candidate| self.gate_receipt(candidate).evidence_digest());
         let proposal = ActionProposal {
             expected_store_version: current.map_or(0, |it| it.store_version),
             promotion_target_subject_id: promoted(&payload),
@@ -167,7 +166,7 @@ impl Organism {
         // The first authenticator only supplies the credential id. The second one continues the key's stored counter.
         let for_lookup = authenticator(self.seed, person, 0);
         let mut keys = governance.human_keys.iter();
-        let (key_id, key) = keys.find(|(_, it)| it.key.credential_id.0 == for_lookup.credential_id())?;
+        let (key_id, key) = keys.find(|(_, enrolled)| enrolled.key.credential_id.0 == for_lookup.credential_id())?;
         let mut authenticator = authenticator(self.seed, person, key.counter);
         let assertion = authenticator.assert(WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, value);
         Some(HumanApproval {
@@ -191,9 +190,9 @@ fn proposer(authority: &Authority, payload: &ActionPayload) -> Proposer {
     let matching_grant = governance.and_then(|governance| {
         let mode = governance.epoch.active_mode;
         let mut grants = governance.grants.iter();
-        grants.find(|(_, it)| {
-            let has_mode_and_tier = it.grant.mode == mode && it.grant.max_tier >= LANDS;
-            has_mode_and_tier && it.grant.action_classes.contains(&class)
+        grants.find(|(_, held)| {
+            let has_mode_and_tier = held.grant.mode == mode && held.grant.max_tier >= LANDS;
+            has_mode_and_tier && held.grant.action_classes.contains(&class)
         })
     });
     match matching_grant {
@@ -214,7 +213,9 @@ fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
     };
     match &**change {
         GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-        GrantPayload::Demote { .. } | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => None,
+        GrantPayload::Demote { .. } | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => {
+            None
+        }
     }
 }
 

@@ -1,6 +1,5 @@
 //! Collects what the leaves of the journal say about decisions, effects and stops, in the detail that the invariants
-//! need. `History` passes each new leaf to `Journal::take`. The type `Journal` is this summary, not the product's
-//! journal.
+//! need. `RunObservations` passes each new leaf to `Journal::take`.
 //!
 //! [`redlatch_promises::steps`] describes the steps of an intent. Signers are identified by the keys that the leaves enrol.
 
@@ -10,7 +9,7 @@ use redlatch_gate::rules::binding::RequestedMove;
 use redlatch_promises::acts::ActTracker;
 use redlatch_promises::branches::BranchTracker;
 pub use redlatch_promises::steps::IntentStep;
-use redlatch_types::event::{AuthorizationRecord, DecisionBasis, RedArrival, Event, Origination};
+use redlatch_types::event::{AuthorizationRecord, DecisionBasis, Event, Origination, RedArrival};
 use redlatch_types::records::{
     ActionProposal, AuthorityVariant, CallPayload, CheckRule, ClientIdentity, ClockReading, CommandHeader,
     EffectOutcome, GateReceipt, Ingress, Intent, MissionEventRecord, OutcomeKind, QuorumDecision, RatificationLabel,
@@ -80,8 +79,8 @@ pub struct DecisionSeen {
     pub green: Option<(PublicKey, IntentDigest, u64)>,
     /// The votes in the leaf. Empty if people or a policy decided.
     pub votes: Vec<VoteCast>,
-    /// The digests on the seal sheet, the list of sealed votes that may count.
-    pub sheet: BTreeSet<Digest>,
+    /// The digests of the sealed votes that may count.
+    pub seal_list: BTreeSet<Digest>,
     /// The votes that the quorum's signed record counts.
     pub counted: BTreeSet<Digest>,
 }
@@ -186,7 +185,7 @@ pub struct Journal {
     pub transactions: BTreeMap<TransactionId, IntentDigest>,
     /// The events that permit or advance something, and that a stop must therefore prevent.
     pub acts: ActTracker,
-    /// The heads of the protected branches, and the commits that were rolled back.
+    /// The tips of the protected branches, and the commits that were rolled back.
     pub heads: BranchTracker,
     /// Persons and their answers.
     pub persons: Persons,
@@ -223,7 +222,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Records a leaf. The history calls this once for each position, when the first node writes that leaf.
+    /// Records a leaf. Call it once for each position, when the first node writes that leaf.
     pub fn take(&mut self, position: u64, event: &Event) {
         self.acts.take(position, event);
         self.heads.take(position, event);
@@ -254,7 +253,7 @@ impl Journal {
             }
             Event::RosterChanged { roster } => self.enrol(roster),
             Event::RootActed { act, .. } => self.enrol(&act.roster),
-            Event::SubjectChanged { subject: it } => self.enrol_client(position, it),
+            Event::SubjectChanged { subject } => self.enrol_client(position, subject),
             Event::Frozen { digest, intent, origination: origin, .. } => {
                 self.epochs.insert(*digest, intent.autonomy_epoch);
                 self.variants.insert(*digest, intent.required_authority_variant);
@@ -262,17 +261,17 @@ impl Journal {
                 self.calls.extend(intent.payload.call().map(|it| (*digest, it.clone())));
                 self.freeze_requests.extend(origin.as_ref().map(|it| (position, freeze_request(it))));
             }
-            Event::Prepared { transaction_id: id, transaction: it } => {
-                self.transactions.insert(*id, it.binding.intent_digest);
+            Event::Prepared { transaction_id: id, transaction } => {
+                self.transactions.insert(*id, transaction.binding.intent_digest);
             }
-            Event::Committed { marker: it } => {
-                if let Some(landing) = self.landings.get_mut(&it.intent_digest) {
+            Event::Committed { marker } => {
+                if let Some(landing) = self.landings.get_mut(&marker.intent_digest) {
                     landing.is_committed = true;
                 }
             }
-            Event::RollbackOrdered { order: it } => {
-                self.transactions.insert(it.transaction_id, it.intent_digest);
-                self.rollbacks.insert(it.transaction_id);
+            Event::RollbackOrdered { order } => {
+                self.transactions.insert(order.transaction_id, order.intent_digest);
+                self.rollbacks.insert(order.transaction_id);
             }
             Event::EffectReported { transaction_id: id, envelope: outcome, .. } => {
                 let reported = self.reported(id, outcome);
@@ -304,9 +303,9 @@ impl Journal {
     }
 
     fn enrol(&mut self, roster: &Roster) {
-        for it in &roster.verifiers {
-            let role = KeyRole::Verifier(it.verifier_id.clone(), it.failure_domain.clone());
-            self.key_roles.insert(it.vote_key, role);
+        for verifier in &roster.verifiers {
+            let role = KeyRole::Verifier(verifier.verifier_id.clone(), verifier.failure_domain.clone());
+            self.key_roles.insert(verifier.vote_key, role);
         }
         self.key_roles.insert(roster.sentinel.key, KeyRole::Sentinel);
         self.key_roles.insert(roster.actuator.key, KeyRole::Actuator);
@@ -319,13 +318,13 @@ impl Journal {
         };
         match event {
             Event::Activated { .. } => self.activated_at = Some(position),
-            Event::SubjectChanged { subject: it } if it.admission.is_some() => {
-                self.admitted.insert(position, (**it).clone());
+            Event::SubjectChanged { subject } if subject.admission.is_some() => {
+                self.admitted.insert(position, (**subject).clone());
             }
             // A decided change of the roster comes directly after the leaf of its activation.
-            Event::RosterChanged { roster: it } => add_roster(it, self.activated_at == position.checked_sub(1)),
-            Event::NodeRejoined { roster: it, .. } => add_roster(it, true),
-            Event::RootActed { act: it, .. } => add_roster(&it.roster, true),
+            Event::RosterChanged { roster } => add_roster(roster, self.activated_at == position.checked_sub(1)),
+            Event::NodeRejoined { roster, .. } => add_roster(roster, true),
+            Event::RootActed { act, .. } => add_roster(&act.roster, true),
             _ => {}
         }
     }
@@ -333,9 +332,10 @@ impl Journal {
     /// Records the constitution's checks, their results, and the checks that each frozen landing needs.
     fn take_checks(&mut self, position: u64, event: &Event) {
         match event {
-            Event::ConstitutionAmended { constitution: it } => {
-                self.checks = it.all_checks().cloned().collect();
-                self.block_versions = it.blocks.first().map(|block| it.block_versions(&block.branch.repository));
+            Event::ConstitutionAmended { constitution } => {
+                self.checks = constitution.all_checks().cloned().collect();
+                self.block_versions =
+                    constitution.blocks.first().map(|block| constitution.block_versions(&block.branch.repository));
             }
             Event::CheckReported { receipt, envelope, .. } => {
                 self.check_results.insert(position, (envelope.evidence_digest(), (**receipt).clone()));
@@ -348,7 +348,7 @@ impl Journal {
                 let is_required =
                     |check: &&CheckRule| intent.payload.land().is_some_and(|it| check.covers(&it.resource));
                 let required = self.checks.iter().filter(is_required);
-                self.required_checks.extend(required.map(|it| (position, (**intent).clone(), it.clone())));
+                self.required_checks.extend(required.map(|check| (position, (**intent).clone(), check.clone())));
             }
             _ => {}
         }
@@ -372,15 +372,16 @@ fn clock_reading(signed: &Envelope) -> Option<(NodeId, TickNumber)> {
 /// The move of a ref, if the intent lands a change.
 fn landing(intent: &Intent) -> Option<Landing> {
     let land = intent.payload.land()?;
-    let wanted = RequestedMove { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
+    let wanted =
+        RequestedMove { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
     Some(Landing { wanted, is_committed: false })
 }
 
 fn issued(event: &Event) -> Option<Issued> {
     Some(match event {
         Event::Ticked { tick: number, .. } => Issued::Tick(*number),
-        Event::Committed { marker: it } => Issued::Marker(it.marker),
-        Event::SafetyCommitted { marker: it } => Issued::Marker(it.marker),
+        Event::Committed { marker } => Issued::Marker(marker.marker),
+        Event::SafetyCommitted { marker } => Issued::Marker(marker.marker),
         Event::RedLatched { receipt, .. } => Issued::Latch(receipt.latch_epoch),
         _ => return None,
     })
@@ -388,14 +389,14 @@ fn issued(event: &Event) -> Option<Issued> {
 
 fn stop_step(event: &Event) -> Option<Stop> {
     Some(match event {
-        Event::RedLatched { receipt, arrival: place, .. } => Stop::Latched {
-            in_order: *place == RedArrival::Next,
+        Event::RedLatched { receipt, arrival, .. } => Stop::Latched {
+            in_order: *arrival == RedArrival::Next,
             everything: receipt.mandate.scopes.contains(&RedScope::Everything),
         },
-        Event::SafetyIntentStored { attempt: it } => Stop::Attempted(it.latch_epoch),
+        Event::SafetyIntentStored { attempt } => Stop::Attempted(attempt.latch_epoch),
         Event::SafetyPrepared { transaction_id: id, envelope: capability, .. } => Stop::Prepared(*id, capability.key),
-        Event::SafetyCommitted { marker: it } => {
-            Stop::Committed(it.latch_epoch, it.old_autonomy_epoch, it.positive_authority_decision_forbidden)
+        Event::SafetyCommitted { marker } => {
+            Stop::Committed(marker.latch_epoch, marker.old_autonomy_epoch, marker.positive_authority_decision_forbidden)
         }
         Event::EpochPublished { record: epoch } => Stop::Published(epoch.autonomy_epoch),
         // A recovery ends every earlier epoch.
@@ -423,9 +424,9 @@ fn freeze_request(origin: &Origination) -> FreezeRequest {
 /// Summarizes a decision. `asked` is the party that had to decide, according to the frozen intent.
 fn decision(authorized: &AuthorizationRecord, asked: Option<AuthorityVariant>) -> DecisionSeen {
     let quorum = authorized.quorum();
-    let quorum_record = quorum.and_then(|it| it.decision.open::<QuorumDecision>().ok());
+    let quorum_record = quorum.and_then(|quorum| quorum.decision.open::<QuorumDecision>().ok());
     let counted = quorum_record.iter().flat_map(|it| &it.record().signed_votes_dissents);
-    let sheet = quorum.iter().flat_map(|it| &it.sheet.seals);
+    let seals = quorum.iter().flat_map(|it| &it.sheet.seals);
     DecisionSeen {
         intent: authorized.decision.binding.intent_digest,
         by: match &authorized.basis {
@@ -437,7 +438,7 @@ fn decision(authorized: &AuthorizationRecord, asked: Option<AuthorityVariant>) -
         label: (authorized.decision.authority_kind, authorized.decision.label),
         green: green(&authorized.green),
         votes: authorized.votes().iter().filter_map(vote).collect(),
-        sheet: sheet.map(|it| it.seal).collect(),
+        seal_list: seals.map(|it| it.seal).collect(),
         counted: counted.map(|it| it.vote_digest).collect(),
     }
 }
@@ -468,9 +469,9 @@ pub(crate) mod testing {
     };
 
     use super::*;
-    use crate::history::History;
+    use crate::history::RunObservations;
 
-    /// A step whose tokens are the hashes of these words.
+    /// A step whose permissions are the hashes of these words.
     pub(crate) fn intent_step(step: &'static str, intent: &str, consumes: Option<&str>, produces: &str) -> IntentStep {
         let token = |word: &str| Digest::of(word.as_bytes());
         IntentStep {
@@ -483,10 +484,10 @@ pub(crate) mod testing {
     }
 
     /// A history of these steps, one leaf each.
-    pub(crate) fn history(intent_steps: impl IntoIterator<Item = IntentStep>) -> History {
-        let mut history = History::default();
-        history.journal.intent_steps = (0..).zip(intent_steps).collect();
-        history
+    pub(crate) fn observed(intent_steps: impl IntoIterator<Item = IntentStep>) -> RunObservations {
+        let mut observed = RunObservations::default();
+        observed.journal.intent_steps = (0..).zip(intent_steps).collect();
+        observed
     }
 
     /// The proposal of a mission with these steps.
@@ -522,8 +523,8 @@ pub(crate) mod testing {
     }
 
     /// A history of these changes of missions, one leaf each. Each mission numbers its events from 1 on.
-    pub(crate) fn missions(changes: impl IntoIterator<Item = (u64, MissionChange)>) -> History {
-        let mut history = History::default();
+    pub(crate) fn missions(changes: impl IntoIterator<Item = (u64, MissionChange)>) -> RunObservations {
+        let mut observed = RunObservations::default();
         let mut heads: BTreeMap<u64, u64> = BTreeMap::new();
         for (position, (mission, change)) in (0..).zip(changes) {
             let head = heads.entry(mission).or_default();
@@ -534,8 +535,8 @@ pub(crate) mod testing {
                 change,
                 basis: MissionBasis::Journal,
             };
-            history.journal.missions.insert(position, event);
+            observed.journal.missions.insert(position, event);
         }
-        history
+        observed
     }
 }

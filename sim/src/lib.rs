@@ -1,13 +1,13 @@
 //! `redlatch-sim` runs the real processes in one deterministic simulated world: nodes, verifiers, sentinel,
 //! actuator and gate. Disks, clocks, network and faults follow from one seed. Each seed needs its own process of
-//! the simulator. A *scenario* sets up the world and drives it. The *parties* are the processes other than the nodes.
+//! the simulator. The *parties* are the processes other than the nodes.
 //!
 //! ```text
 //!   seed ─▶ scenario ─▶ world: 3 nodes (redlatch-node over redlatch-raft), faults, workload
 //!                          │   some scenarios also have: 4 verifiers, sentinel, actuator, gate
 //!                          │ disks, states, answers
 //!                          ▼
-//!                       history ─▶ invariants (one file each) at every step
+//!                       observations ─▶ invariants (one file each), twice a second
 //!                          │  └─▶ oracle: what clients were promised; a lost answer is unknown
 //!                          ▼
 //!                       liveness: after the faults, 30 s to lead, serve, latch and agree

@@ -13,7 +13,7 @@ use redlatch_base::Role;
 use redlatch_store::StorageFault;
 use redlatch_types::Digest;
 
-use crate::history::Settled;
+use crate::history::FinalJournal;
 use crate::organism::{AGENTS, agent_name};
 use crate::process::Raft;
 use crate::trace::Who;
@@ -25,7 +25,7 @@ pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Ends every fault and waits until the cluster serves and all nodes agree. Retired nodes stay down.
 pub(crate) async fn settle(world: &mut World, load: &Workload) -> Result<(), Failure> {
-    world.stage.note(Who::World, "the faults end");
+    world.context.note(Who::World, "the faults end");
     world.repair();
     world.mark_faults_ended();
     let members = world.members();
@@ -39,7 +39,7 @@ pub(crate) async fn settle(world: &mut World, load: &Workload) -> Result<(), Fai
     for node in members {
         read_journal(world, node)?;
     }
-    world.stage.note(Who::World, "settled");
+    world.context.note(Who::World, "settled");
     world.check_invariants()?;
     match load.misbehaved() {
         None => Ok(()),
@@ -68,14 +68,14 @@ async fn wait_until_serving(world: &mut World, load: &Workload) -> Result<(), Fa
 }
 
 fn all_nodes_run(world: &World, members: &[u64]) -> Option<()> {
-    members.iter().all(|node| world.seat(*node).raft().is_some()).then_some(())
+    members.iter().all(|node| world.machine(*node).raft().is_some()).then_some(())
 }
 
 /// Returns `Some` once all members have applied the last entry of the leader's log and hold every leaf.
 fn all_nodes_agree(world: &World, members: &[u64]) -> Option<()> {
     let (_, leader) = world.leader()?;
     let last = leader.metrics().last_log_index;
-    let rafts: Option<Vec<Raft>> = members.iter().map(|node| world.seat(*node).raft()).collect();
+    let rafts: Option<Vec<Raft>> = members.iter().map(|node| world.machine(*node).raft()).collect();
     let is_equal = rafts?.iter().all(|raft| {
         let metrics = raft.metrics();
         metrics.applied_position.entry.map(|entry| entry.index) == last
@@ -85,19 +85,19 @@ fn all_nodes_agree(world: &World, members: &[u64]) -> Option<()> {
     is_equal.then_some(())
 }
 
-/// Records every leaf of a node in the history.
+/// Records every leaf of a node for the invariants.
 fn read_journal(world: &World, node: u64) -> Result<(), Failure> {
-    let raft = world.seat(node).raft();
+    let raft = world.machine(node).raft();
     let raft = raft.ok_or_else(|| Failure::Unexpected(format!("node {node} stopped before its journal was read")))?;
     let leaves = all_leaves(&raft).map_err(|fault| Failure::Unexpected(fault.to_string()))?;
-    let mut settled = Settled { leaves: Vec::new(), state: raft.read(|state| state.digest()) };
-    let now_us = world.stage.now_us();
-    let mut history = world.stage.history();
+    let mut journal = FinalJournal { leaves: Vec::new(), state: raft.read(|state| state.digest()) };
+    let now_us = world.context.now_us();
+    let mut observed = world.context.observed();
     for (position, leaf) in (0..).zip(leaves) {
-        settled.leaves.push(Digest::of(&leaf));
-        history.take_leaf(now_us, position, &leaf, node);
+        journal.leaves.push(Digest::of(&leaf));
+        observed.take_leaf(now_us, position, &leaf, node);
     }
-    history.settled.insert(node, settled);
+    observed.final_journals.insert(node, journal);
     Ok(())
 }
 

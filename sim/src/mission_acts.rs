@@ -1,6 +1,6 @@
 //! Builds the commands that simulated agents, a runner, a person and an operator send for missions. The workload calls
-//! `next_mission_act` repeatedly, and sends what it returns. Each *act* follows from the present state alone, so any
-//! session of an agent can continue the work.
+//! `next_mission_command` repeatedly, and sends what it returns. Each command follows from the present state alone, so
+//! any session of an agent can continue the work.
 //!
 //! ```text
 //!   agent: propose ▸ ready ─▶ runner: prove ─▶ person: confirm ─▶ agent: land, claim, branch ─▶ runner, person: prove
@@ -8,8 +8,7 @@
 //!                                                     operator: confirm the record ◀── agent: complete ◀┘
 //! ```
 //!
-//! Each step has a *contract*, which says what must be proven. A *readback* is a proof in which the runner reads what
-//! the agent has claimed. A *branch* is an extra step. All signatures are real.
+//! All signatures are real.
 
 use redlatch_journal::Authority;
 use redlatch_journal::mission::{Mission, MissionPosition};
@@ -28,16 +27,16 @@ const LIVE: usize = 2;
 pub const BRANCHES: u64 = 4;
 /// After this time an agent proposes a landing again.
 const LANDING_TIMEOUT_MS: u64 = 10_000;
-/// The percentage of commands in which an agent names an outdated head of its mission.
-const OLD_HEADS_PERCENT: u64 = 5;
+/// The percentage of commands in which an agent names an outdated event number of its mission.
+const OLD_EVENT_PERCENT: u64 = 5;
 /// The chance in percent that a person tries to confirm a mission that has not proven its readiness.
 const EARLY_CONFIRMATIONS_PERCENT: u64 = 50;
 /// The chance in percent that the operator confirms that people can read the records of the ended missions.
 const RECORDS_PERCENT: u64 = 30;
 
-/// The next act for a mission.
+/// The next command for a mission.
 #[derive(Clone, Debug)]
-pub enum ObservedMissionAct {
+pub enum NextMissionCommand {
     /// Propose this command.
     Send(RawCommand),
     /// Freeze this landing, decide it and put it into effect.
@@ -53,11 +52,16 @@ struct Work<'a> {
 }
 
 impl Organism {
-    /// The next act for any mission. `None` if the journal or another party has to act first, or if all
+    /// The next command for any mission. `None` if the journal or another party has to act first, or if all
     /// missions have ended. No more than `missions_max` missions are proposed.
-    pub fn next_mission_act(&self, state: &Authority, missions_max: u64, rng: &mut Rng) -> Option<ObservedMissionAct> {
+    pub fn next_mission_command(
+        &self,
+        state: &Authority,
+        missions_max: u64,
+        rng: &mut Rng,
+    ) -> Option<NextMissionCommand> {
         let all_missions = state.missions.as_ref();
-        let unrecorded = all_missions.filter(|it| it.ended() > it.recorded);
+        let unrecorded = all_missions.filter(|missions| missions.ended() > missions.recorded);
         if let Some(missions) = unrecorded
             && rng.percent(RECORDS_PERCENT)
         {
@@ -66,16 +70,19 @@ impl Organism {
                 event_number: missions.recorded,
                 act: MissionAct::Record { count: missions.ended() },
             };
-            return Some(self.command(state, (OFFICER, ActorKind::Operator), &command, rng));
+            return Some(self.command(state, OFFICER, ActorKind::Operator, &command, rng));
         }
         let last = all_missions.map_or(MissionNumber(0), |it| it.last);
         let live = all_missions.into_iter().flat_map(|it| &it.live);
         let live: Vec<Work<'_>> = live.map(|(number, mission)| Work { state, number: *number, mission }).collect();
         if live.len() < LIVE && last.0 < missions_max {
-            let command =
-                MissionCommand { mission: last.next(), event_number: 0, act: MissionAct::New(Box::new(brief(last.next()))) };
+            let command = MissionCommand {
+                mission: last.next(),
+                event_number: 0,
+                act: MissionAct::New(Box::new(brief(last.next()))),
+            };
             let agent = first_agent(last.next());
-            return Some(self.command(state, (agent.as_str(), ActorKind::Agent), &command, rng));
+            return Some(self.command(state, agent.as_str(), ActorKind::Agent, &command, rng));
         }
         let work = rng.one_of(&live)?;
         match state.mission_in_slot() == Some(work.number) {
@@ -84,8 +91,8 @@ impl Organism {
         }
     }
 
-    /// The next act before the mission opens.
-    fn prepare(&self, work: Work<'_>, rng: &mut Rng) -> Option<ObservedMissionAct> {
+    /// The next command before the mission opens.
+    fn prepare(&self, work: Work<'_>, rng: &mut Rng) -> Option<NextMissionCommand> {
         if work.mission.readiness.is_none() {
             let readiness = MissionReadiness {
                 tools: vec![Text::lossy("git")],
@@ -113,13 +120,13 @@ impl Organism {
     }
 
     /// The agent's claim that the runner will find what the current contract expects.
-    fn claim_proof(&self, work: Work<'_>, rng: &mut Rng) -> ObservedMissionAct {
+    fn claim_proof(&self, work: Work<'_>, rng: &mut Rng) -> NextMissionCommand {
         let claim = StepClaim { value: content(), note: LongText::lossy("simulated"), used: vec![name(REPOSITORY)] };
         self.act(work, MissionAct::Claim(claim), rng)
     }
 
-    /// The next act for the mission that has the slot.
-    fn work(&self, work: Work<'_>, rng: &mut Rng) -> Option<ObservedMissionAct> {
+    /// The next command for the mission that has the slot.
+    fn work(&self, work: Work<'_>, rng: &mut Rng) -> Option<NextMissionCommand> {
         let position = work.mission.path.last()?;
         // The journal advances a proven step or branch by itself.
         if position.proof.is_some() {
@@ -146,7 +153,7 @@ impl Organism {
 
     /// Completes the mission, or first parks an open branch. Half of the time it tries to complete the
     /// mission despite an open branch, which the journal must refuse.
-    fn finish(&self, work: Work<'_>, rng: &mut Rng) -> ObservedMissionAct {
+    fn finish(&self, work: Work<'_>, rng: &mut Rng) -> NextMissionCommand {
         let open = work.mission.branches.keys().next().copied();
         let act = match open {
             Some(branch) if rng.percent(50) => MissionAct::Park { branch },
@@ -156,10 +163,15 @@ impl Organism {
     }
 
     /// The next landing for the current step or branch. `None` while an earlier one may still take effect.
-    fn land_for_mission(&self, work: Work<'_>, position: &MissionPosition, rng: &mut Rng) -> Option<ObservedMissionAct> {
+    fn land_for_mission(
+        &self,
+        work: Work<'_>,
+        position: &MissionPosition,
+        rng: &mut Rng,
+    ) -> Option<NextMissionCommand> {
         let (state, now) = (work.state, work.state.clock.state_time);
         let earlier_landing = position.landing.and_then(|it| state.intents.get(&it));
-        if earlier_landing.is_some_and(|it| now < it.frozen_at + LANDING_TIMEOUT_MS) {
+        if earlier_landing.is_some_and(|landing| now < landing.frozen_at + LANDING_TIMEOUT_MS) {
             return None;
         }
         let resource = GitRef { repository: name(REPOSITORY), reference: reference(work.number) };
@@ -176,12 +188,12 @@ impl Organism {
             mission_id: Some(work.number.id()),
             ..self.proposal(agent, now, key)
         };
-        Some(ObservedMissionAct::Land(self.propose(agent, now, key, &proposal)))
+        Some(NextMissionCommand::Land(self.propose(agent, now, key, &proposal)))
     }
 
     /// The runner's evidence that the current contract is fulfilled. The full contract is rebuilt from its digest, by a
     /// search among the contracts that this file generates.
-    fn read_back(&self, work: Work<'_>, contract: Digest) -> Option<ObservedMissionAct> {
+    fn read_back(&self, work: Work<'_>, contract: Digest) -> Option<NextMissionCommand> {
         let branches = (1..=BRANCHES).map(|number| branch(work.number, number).contract);
         let steps = brief(work.number).steps.into_iter();
         let contract = steps.chain(branches).find(|it| it.digest() == contract)?;
@@ -203,45 +215,45 @@ impl Organism {
             contract,
             evidence: RunnerEvidence::Readback(signed),
         };
-        Some(ObservedMissionAct::Send(RawCommand::VerifyMission(Box::new(reading))))
+        Some(NextMissionCommand::Send(RawCommand::VerifyMission(Box::new(reading))))
     }
 
     /// The person's answer to the mission's current question.
-    fn answer_mission(&self, work: Work<'_>, decision: MissionDecision) -> Option<ObservedMissionAct> {
+    fn answer_mission(&self, work: Work<'_>, decision: MissionDecision) -> Option<NextMissionCommand> {
         let governance = work.state.governance.as_ref()?;
         let question = work.mission.question(&decision)?;
-        let (head, reason) = (work.mission.event_number, Text::lossy("simulated"));
-        let mut answer = MissionAnswer::unsigned(work.number, head, question, decision, reason);
+        let (event_number, reason) = (work.mission.event_number, Text::lossy("simulated"));
+        let mut answer = MissionAnswer::unsigned(work.number, event_number, question, decision, reason);
         let value = answer.to_sign(&governance.scope());
         answer.assertion = self.assertion(governance, PERSON, ChallengeId(value), &value)?;
         let command = RawCommand::AnswerMission(Box::new(answer));
-        Some(ObservedMissionAct::Send(command))
+        Some(NextMissionCommand::Send(command))
     }
 
-    /// An act of the mission's agent. It sometimes names an outdated head, as an agent would that has lost its
-    /// context.
-    fn act(&self, work: Work<'_>, act: MissionAct, rng: &mut Rng) -> ObservedMissionAct {
+    /// An act of the mission's agent. It sometimes names an outdated event number, as an agent would that has lost
+    /// its context.
+    fn act(&self, work: Work<'_>, act: MissionAct, rng: &mut Rng) -> NextMissionCommand {
         let command = MissionCommand {
             mission: work.number,
-            event_number: work.mission.event_number - u64::from(rng.percent(OLD_HEADS_PERCENT)),
+            event_number: work.mission.event_number - u64::from(rng.percent(OLD_EVENT_PERCENT)),
             act,
         };
-        let agent = (work.mission.agent.as_str(), ActorKind::Agent);
-        self.command(work.state, agent, &command, rng)
+        self.command(work.state, work.mission.agent.as_str(), ActorKind::Agent, &command, rng)
     }
 
     /// Signs a command as this subject.
     fn command(
         &self,
         state: &Authority,
-        (subject, kind): (&str, ActorKind),
+        subject: &str,
+        kind: ActorKind,
         command: &MissionCommand,
         rng: &mut Rng,
-    ) -> ObservedMissionAct {
+    ) -> NextMissionCommand {
         let payload = command.to_canonical();
         let (now, key) = (state.clock.state_time, EventId(rng.digest()));
         let signed = self.originate_as(subject, kind, now, key, &payload);
-        ObservedMissionAct::Send(RawCommand::Mission { envelope: signed, payload: Bytes(payload) })
+        NextMissionCommand::Send(RawCommand::Mission { envelope: signed, payload: Bytes(payload) })
     }
 }
 

@@ -50,7 +50,7 @@ impl NarrowLinks {
 
 /// The size of the entries in an append, or of the data in a snapshot part. Every other message counts as 0 bytes.
 fn bytes(message: &dyn Any) -> usize {
-    let entries = |it: &v1::AppendRequest| it.entries.iter().map(Vec::len).sum();
+    let entries = |append: &v1::AppendRequest| append.entries.iter().map(Vec::len).sum();
     let data = |it: &v1::SnapshotPart| it.data.len();
     let append = message.downcast_ref().map(entries);
     append.or(message.downcast_ref().map(data)).unwrap_or(0)

@@ -1,7 +1,7 @@
 //! The oracle: a record of the answers that clients and the sentinel got from the nodes. The workload fills it, and
-//! invariants compare it with the journal. A command is identified by its *key*, the event id.
+//! invariants compare it with the journal. The event id of a command is its idempotency key.
 //!
-//! An *accepted* command must stay in every node's journal for ever. An answer that *nothing happened*
+//! An accepted command must stay in every node's journal for ever. An answer that nothing happened
 //! (refused, unavailable, too busy) must be true too, so that command must leave no leaf. After any other error the
 //! outcome is **unknown**: the command may take effect, now or later, so the oracle concludes nothing. If it assumed
 //! that such a command had no effect, it would report a false violation at the first lost answer.

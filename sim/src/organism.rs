@@ -1,6 +1,5 @@
 //! The identities of a run: a development genesis with keys from the seed, and the records that each party
-//! signs. An organism is one installation of redlatch, with its nodes, verifiers, sentinel, actuator and
-//! clients.
+//! signs.
 //!
 //! All signatures are real. The quorum's group key is a single Ed25519 key here, because the journal sees a
 //! group signature as an ordinary Ed25519 signature (RFC 9591). This file only builds commands. Scenarios
@@ -17,7 +16,7 @@ use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{DevParties, DevSubject, genesis_at};
 use redlatch_journal::{Authority, founding};
 use redlatch_model::settings::NodeSigningKeys;
-use redlatch_types::checkpoint::{Origin, DeploymentStage};
+use redlatch_types::checkpoint::{DeploymentStage, Origin};
 use redlatch_types::command::{Authorization, RawCommand};
 use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::mandate::NegativeVerb;
@@ -31,7 +30,7 @@ use crate::seed::{Rng, Seed};
 pub use outbox::Outbox;
 
 /// The numbers that nodes can have in a simulated world.
-pub const SEATS: RangeInclusive<u64> = 1..=16;
+pub const NODE_NUMBERS: RangeInclusive<u64> = 1..=16;
 /// Number of agents that propose changes.
 pub const AGENTS: u64 = 6;
 
@@ -107,7 +106,7 @@ impl Organism {
             nonce: seed.bytes("organism"),
             root: seed.key("root").public_key(),
             nodes: (1..=nodes).map(|node| roster_node(seed, node)).collect(),
-            verifiers: VERIFIERS.iter().zip(1..).map(|(it, at)| verifier(seed, it, at)).collect(),
+            verifiers: VERIFIERS.iter().zip(1..).map(|((name, domain), at)| verifier(seed, name, domain, at)).collect(),
             sentinel: pinned(SENTINEL),
             actuator: pinned(ACTUATOR),
             subjects,
@@ -415,8 +414,7 @@ impl Organism {
         Some(Envelope::sign(governance.scope(), &key, &green))
     }
 
-    /// The quorum's decision on these votes, valid or not. The seal sheet, the list of votes that may count,
-    /// contains all of them.
+    /// The quorum's decision on these votes, valid or not. The seal list contains all of them.
     pub fn decision_on_votes(
         &self,
         authority: &Authority,
@@ -435,7 +433,7 @@ impl Organism {
         self.decision_with_sheet(authority, intent, green, votes, sheet)
     }
 
-    /// The quorum's decision on these votes with the given seal sheet, which need not match the votes.
+    /// The quorum's decision on these votes with the given seal list, which need not match the votes.
     pub fn decision_with_sheet(
         &self,
         authority: &Authority,
@@ -515,7 +513,7 @@ fn node_keys(node: &RosterNode) -> NodeKeys {
     NodeKeys { label: node.name.to_string(), log: node.log_key, cosigner: node.cosigner_key }
 }
 
-fn verifier(seed: Seed, (name, domain): &(&str, &str), identifier: u16) -> RosterVerifier {
+fn verifier(seed: Seed, name: &str, domain: &str, identifier: u16) -> RosterVerifier {
     RosterVerifier {
         verifier_id: parse_name(name),
         identifier,

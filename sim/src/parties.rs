@@ -1,6 +1,6 @@
-//! Runs the *parties* and carries out their faults. The parties are the processes other than the nodes: four verifiers,
-//! the sentinel, the actuator and the gate. All but the gate run the product's whole process. [`crate::gate`]
-//! simulates the host of the gate. Each process has a disk that outlives it.
+//! Runs four verifiers, the sentinel, the actuator and the gate, and carries out their faults. All but the gate run the
+//! product's whole process. [`crate::gate`] simulates the host of the gate.
+//! Each process has a disk that outlives it.
 //!
 //! ```text
 //!   va 10.0.2.1   vb 10.0.2.2   vc 10.0.2.3   vd 10.0.2.4      sentinel 10.0.3.1     actuator 10.0.3.2     gate 10.0.4.1
@@ -27,13 +27,13 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_sentinel::rules::{RulesConfig, rules};
 use redlatch_sentinel::signals::{SignalConfig, signals};
 use redlatch_sentinel::{SentinelParts, SentinelProcess};
-use redlatch_service::diagnostics::{Readiness, Registry, ConditionReport};
+use redlatch_service::diagnostics::{ConditionReport, Readiness, Registry};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::store::{SimDisk, SimStore, SyncFailure};
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::records::{DEMOTION_SIGNAL, PinnedParty};
 use redlatch_types::{Digest, Name};
-use redlatch_verifier::evaluate::{EvaluatorInput, Evaluator, EvaluatorError, EvaluatorSet, EvaluatorReport};
+use redlatch_verifier::evaluate::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport, EvaluatorSet};
 use redlatch_verifier::{StretchCost, VerifierParts, VerifierProcess};
 
 use crate::builds::Builder;
@@ -41,7 +41,7 @@ use crate::gate::{self, GateHost};
 use crate::organism::{ACTUATOR, GATE, Organism, SENTINEL, VERIFIERS, node_name};
 use crate::party_faults::{Party, PartyFault, all_parties};
 use crate::planted::PartyDiskBug;
-use crate::process::{Stage, clients_address, credentials, socket};
+use crate::process::{RunContext, clients_address, credentials, socket};
 use crate::recorded_store::RecordedStore;
 use crate::replacement::Server;
 use crate::trace::{What, Who};
@@ -101,7 +101,7 @@ impl Installation {
 struct PartyHost {
     who: &'static str,
     kind: PartyKind,
-    stage: Stage,
+    context: RunContext,
     installation: Mutex<Installation>,
     gate: GateHost,
     inner: Mutex<ProcessState>,
@@ -122,12 +122,16 @@ impl ProcessState {
 }
 
 /// One end of a link: its name in the trace, and its id in the simulation.
-type End = (Who, NodeId);
+#[derive(Clone, Copy)]
+struct LinkEnd {
+    who: Who,
+    id: NodeId,
+}
 
 /// All parties by name, and the nodes' ids in the simulation. Clones share the same parties.
 #[derive(Clone)]
 pub struct Parties {
-    stage: Stage,
+    context: RunContext,
     hosts: Arc<BTreeMap<Party, (Arc<PartyHost>, NodeHandle)>>,
     nodes: Vec<NodeId>,
 }
@@ -150,8 +154,8 @@ pub(crate) fn nodes(organism: &Organism) -> BTreeMap<String, String> {
 }
 
 /// This subject's connection to the sentinel.
-pub(crate) fn sentinel_client(stage: &Stage, role: Role, name: &str) -> client_type!(SentinelClient) {
-    let organism = &stage.organism;
+pub(crate) fn sentinel_client(context: &RunContext, role: Role, name: &str) -> client_type!(SentinelClient) {
+    let organism = &context.organism;
     let peer = PeerIdentity::new(organism.id(), Role::Sentinel, SENTINEL).expect("the name is valid");
     let connection = Dialer::new(credentials(organism, role, name))
         .channel(SENTINEL_ADDRESS, &peer)
@@ -165,7 +169,7 @@ impl Parties {
     pub fn start_all(world: &World) -> Parties {
         let addresses =
             PartyAddresses { verifiers: verifier_addresses_without(""), sentinel: Some(SENTINEL_ADDRESS.to_owned()) };
-        world.stage.parties.get_or_init(|| addresses);
+        world.context.parties.get_or_init(|| addresses);
         let verifiers = VERIFIERS.iter().map(|(name, _)| (*name, PartyKind::Verifier, verifier_address(name)));
         let others = [
             (SENTINEL, PartyKind::Sentinel, SENTINEL_ADDRESS.to_owned()),
@@ -173,8 +177,9 @@ impl Parties {
             (GATE, PartyKind::Gate, GATE_ADDRESS.to_owned()),
         ];
         let all = verifiers.chain(others);
-        let hosts = all.map(|(who, kind, address)| (who, create_host(&world.stage, who, kind, &address)));
-        let parties = Parties { stage: world.stage.clone(), hosts: Arc::new(hosts.collect()), nodes: world.node_ids() };
+        let hosts = all.map(|(who, kind, address)| (who, create_host(&world.context, who, kind, &address)));
+        let parties =
+            Parties { context: world.context.clone(), hosts: Arc::new(hosts.collect()), nodes: world.node_ids() };
         world.parties.get_or_init(|| parties).clone()
     }
 
@@ -188,19 +193,19 @@ impl Parties {
                 (None, None) => "is down".to_owned(),
             };
             drop(inner);
-            self.stage.note(Who::Party(host.who), state);
+            self.context.note(Who::Party(host.who), state);
         }
     }
 
     /// Carries out a fault. A fault that is impossible at this moment does nothing.
     pub fn apply_fault(&self, fault: PartyFault) {
-        self.stage.note(Who::World, fault);
+        self.context.note(Who::World, fault);
         match fault {
             PartyFault::Kill(who) => self.kill(who),
             PartyFault::StartAll => all_parties().into_iter().for_each(|who| self.start(who)),
             PartyFault::Pause(who) if self.host(who).is_up() => {
                 Handle::current().pause(self.id(who));
-                self.stage.note(Who::Party(who), What::Paused);
+                self.context.note(Who::Party(who), What::Paused);
             }
             PartyFault::Pause(_) => {}
             PartyFault::ResumeAll => {
@@ -210,16 +215,18 @@ impl Parties {
             PartyFault::CutFromNode(who, node) => self.cut_both_ways(self.end(who), self.node(node)),
             PartyFault::CutFromAllNodes(who) => {
                 let nodes = (1..).zip(&self.nodes);
-                nodes.for_each(|(node, id)| self.cut_both_ways(self.end(who), (Who::Node(node), *id)));
+                nodes.for_each(|(node, id)| {
+                    self.cut_both_ways(self.end(who), LinkEnd { who: Who::Node(node), id: *id })
+                });
             }
             PartyFault::CutFromParty(one, other) => self.cut_both_ways(self.end(one), self.end(other)),
             PartyFault::OneWay(who, node) => self.clog(self.node(node), self.end(who)),
             PartyFault::HalfOpen(from, to) => {
-                self.stage.half_open.begin(from, to);
-                self.stage.note(to, What::deaf(from));
+                self.context.half_open.begin(from, to);
+                self.context.note(to, What::deaf(from));
             }
             PartyFault::Heal => self.heal(),
-            PartyFault::Clock(who, ahead_ms, percent) => {
+            PartyFault::Clock { who, ahead_ms, percent } => {
                 world::set_clock(self.id(who), ahead_ms, percent);
             }
             PartyFault::FailedSync(who) => {
@@ -230,7 +237,7 @@ impl Parties {
                 let disks = self.hosts.values().map(|(host, _)| host.disk());
                 disks.for_each(|disk| disk.set_full(false));
             }
-            PartyFault::SlowDisk(who, ms) => {
+            PartyFault::SlowDisk { who, ms } => {
                 world::set_disk(self.id(who), Duration::from_millis(ms));
             }
         }
@@ -242,8 +249,8 @@ impl Parties {
         self.apply_fault(PartyFault::ResumeAll);
         self.apply_fault(PartyFault::FreeDisks);
         for who in all_parties() {
-            self.apply_fault(PartyFault::Clock(who, 0, 100));
-            self.apply_fault(PartyFault::SlowDisk(who, 0));
+            self.apply_fault(PartyFault::Clock { who, ahead_ms: 0, percent: 100 });
+            self.apply_fault(PartyFault::SlowDisk { who, ms: 0 });
             self.host(who).disk().cancel_sync_failure();
         }
         self.apply_fault(PartyFault::StartAll);
@@ -252,8 +259,8 @@ impl Parties {
     /// Kills a party with SIGKILL and power loss at once. Its disk loses all unsynced data.
     pub fn kill(&self, who: Party) {
         let host = self.host(who);
-        self.stage.note(Who::Party(who), What::Killed);
-        self.stage.history().faults_ended_us = None;
+        self.context.note(Who::Party(who), What::Killed);
+        self.context.observed().faults_ended_us = None;
         Handle::current().kill(self.id(who));
         host.disk().crash();
         if host.loses_last_commit() {
@@ -276,9 +283,9 @@ impl Parties {
 
     /// Kills a party, and puts another server at its address. Returns the previous one.
     pub(crate) fn install(&self, installation: Installation) -> Installation {
-        let Server { party, generation } = installation.server;
+        let Server { party, number } = installation.server;
         self.kill(party);
-        self.stage.note(Who::Party(party), format_args!("moves to its server {generation}"));
+        self.context.note(Who::Party(party), format_args!("moves to its server {number}"));
         std::mem::replace(&mut *self.host(party).installation(), installation)
     }
 
@@ -287,19 +294,19 @@ impl Parties {
         Handle::current().get_node(self.id(who)).expect("each party has a machine").spawn(task);
     }
 
-    /// Number of store transactions (*commits*) that a party's disk has synced.
-    pub fn syncs(&self, who: Party) -> usize {
+    /// Number of writes that a party's disk has synced.
+    pub fn synced_writes(&self, who: Party) -> usize {
         self.host(who).disk().syncs()
     }
 
-    /// Kills a party and restores its disk to the state after `syncs` commits.
-    pub fn roll_back(&self, who: Party, syncs: usize) {
+    /// Kills a party and restores its disk to the state after `synced_writes` writes.
+    pub fn roll_back(&self, who: Party, synced_writes: usize) {
         self.kill(who);
         let disk = self.host(who).disk();
-        let commits = disk.syncs().saturating_sub(syncs);
+        let commits = disk.syncs().saturating_sub(synced_writes);
         disk.rollback(commits);
         let what = format_args!("its disk goes back by {commits} commits");
-        self.stage.note(Who::Party(who), what);
+        self.context.note(Who::Party(who), what);
     }
 
     /// Why a party exited by itself, if it did.
@@ -316,29 +323,29 @@ impl Parties {
     }
 
     /// A party as an end of a link.
-    fn end(&self, who: Party) -> End {
-        (Who::Party(who), self.id(who))
+    fn end(&self, who: Party) -> LinkEnd {
+        LinkEnd { who: Who::Party(who), id: self.id(who) }
     }
 
     /// A node as an end of a link.
-    fn node(&self, node: u64) -> End {
+    fn node(&self, node: u64) -> LinkEnd {
         let slot = usize::try_from(node - 1).expect("few nodes");
-        (Who::Node(node), self.nodes[slot])
+        LinkEnd { who: Who::Node(node), id: self.nodes[slot] }
     }
 
-    fn cut_both_ways(&self, one: End, other: End) {
+    fn cut_both_ways(&self, one: LinkEnd, other: LinkEnd) {
         self.clog(one, other);
         self.clog(other, one);
     }
 
     /// Drops all messages from the first end to the second end.
-    fn clog(&self, (from, sender): End, (to, receiver): End) {
-        NetSim::current().clog_link(sender, receiver);
-        self.stage.note(to, What::deaf(from));
+    fn clog(&self, from: LinkEnd, to: LinkEnd) {
+        NetSim::current().clog_link(from.id, to.id);
+        self.context.note(to.who, What::deaf(from.who));
     }
 
     fn heal(&self) {
-        self.stage.half_open.end_of_parties();
+        self.context.half_open.end_of_parties();
         let parties = || self.hosts.values().map(|(_, handle)| handle.id());
         for one in parties() {
             for other in self.nodes.iter().copied().chain(parties()) {
@@ -365,19 +372,24 @@ impl Parties {
 
 /// The unmet readiness conditions of a running process, in words.
 fn describe_readiness(readiness: &Readiness) -> String {
-    let unmet = |it: ConditionReport| Some(format!("{} ({})", it.name, it.unmet?));
+    let unmet = |condition: ConditionReport| Some(format!("{} ({})", condition.name, condition.unmet?));
     let waits: Vec<String> = readiness.states().into_iter().filter_map(unmet).collect();
     if waits.is_empty() { "is ready".to_owned() } else { format!("waits for {}", waits.join(", ")) }
 }
 
 /// Creates a party's machine with an empty disk. Its process starts at once.
-fn create_host(stage: &Stage, who: &'static str, kind: PartyKind, address: &str) -> (Arc<PartyHost>, NodeHandle) {
+fn create_host(
+    context: &RunContext,
+    who: &'static str,
+    kind: PartyKind,
+    address: &str,
+) -> (Arc<PartyHost>, NodeHandle) {
     let host = Arc::new(PartyHost {
         who,
         kind,
-        stage: stage.clone(),
-        installation: Mutex::new(Installation::new(Server { party: who, generation: 0 })),
-        gate: GateHost::new(stage),
+        context: context.clone(),
+        installation: Mutex::new(Installation::new(Server { party: who, number: 0 })),
+        gate: GateHost::new(context),
         inner: Mutex::new(ProcessState::starting()),
     });
     let host_for_process = Arc::clone(&host);
@@ -411,14 +423,14 @@ impl PartyHost {
         self.installation().server
     }
 
-    /// Wraps a store so that its writes are recorded in the run's history. A replaced server records into a throwaway
-    /// history instead, so the invariants do not see its disk.
+    /// Wraps a store so that its writes are recorded. A replaced server records into throwaway
+    /// observations instead, so the invariants do not see its disk.
     fn recorded(&self, store: SimStore) -> RecordedStore {
-        let mut stage = self.stage.clone();
+        let mut context = self.context.clone();
         if self.installation().is_replaced {
-            stage.history = Arc::default();
+            context.observed = Arc::default();
         }
-        RecordedStore::new(store, self.who, stage)
+        RecordedStore::new(store, self.who, context)
     }
 
     fn is_up(&self) -> bool {
@@ -426,7 +438,7 @@ impl PartyHost {
     }
 
     fn note_running(&self, detail: String) {
-        self.stage.note(Who::Party(self.who), What::Runs { detail });
+        self.context.note(Who::Party(self.who), What::Runs { detail });
     }
 
     fn lock(&self) -> MutexGuard<'_, ProcessState> {
@@ -435,7 +447,7 @@ impl PartyHost {
 
     /// Runs one process, from opening the disk to its exit.
     async fn run_process(self: Arc<Self>) {
-        self.stage.note(Who::Party(self.who), What::Starts);
+        self.context.note(Who::Party(self.who), What::Starts);
         let readiness = Readiness::new();
         self.lock().readiness = Some(readiness.clone());
         let ended = match self.kind {
@@ -446,13 +458,13 @@ impl PartyHost {
         };
         let reason = ended.err().unwrap_or_else(|| "stopped".to_owned());
         let exits = What::Exits { reason: reason.clone() };
-        self.stage.note(Who::Party(self.who), exits);
+        self.context.note(Who::Party(self.who), exits);
         self.disk().crash();
         *self.lock() = ProcessState { exit: Some(reason), ..ProcessState::default() };
     }
 
     async fn verifier(&self, readiness: Readiness) -> Result<(), String> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let store = self.disk().open().map_err(describe_error)?;
         let parts = VerifierParts {
             store: self.recorded(store),
@@ -462,7 +474,8 @@ impl PartyHost {
             witness_key: self.server().witness_key(organism),
             passphrase: Passphrase::new(self.who.into()),
             stretch_cost: CHEAP_STRETCH,
-            evaluator_set: EvaluatorSet::new(vec![Arc::new(AlwaysApproves)], Duration::from_secs(5)).with_request_evaluator(Arc::new(Builder)),
+            evaluator_set: EvaluatorSet::new(vec![Arc::new(AlwaysApproves)], Duration::from_secs(5))
+                .with_request_evaluator(Arc::new(Builder)),
             credentials: credentials(organism, Role::Verifier, self.who),
             address: socket(&verifier_address(self.who)),
             nodes: nodes(organism),
@@ -478,7 +491,7 @@ impl PartyHost {
     }
 
     async fn sentinel(&self, readiness: Readiness) -> Result<(), String> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let config = RulesConfig { allowed: ALLOWED.map(str::to_owned).to_vec(), ..RulesConfig::default() };
         let demotion = SignalConfig { name: DEMOTION_SIGNAL.to_owned(), ..SignalConfig::default() };
         let parts = SentinelParts {
@@ -506,7 +519,7 @@ impl PartyHost {
     }
 
     async fn actuator(&self, readiness: Readiness) -> Result<(), String> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let store = self.disk().open().map_err(describe_error)?;
         let parts = ActuatorParts {
             store: self.recorded(store),

@@ -1,4 +1,4 @@
-//! Faults of verifiers, sentinel, actuator and gate. They are drawn from the seed, written into the trace and
+//! Faults of verifiers, sentinel, actuator and gate. They are generated from the seed, written into the trace and
 //! carried out by [`crate::parties`].
 //!
 //! [`crate::faults`] has the faults of nodes. The random mix in this file never restores an old disk image,
@@ -37,16 +37,28 @@ pub enum PartyFault {
     HalfOpen(Who, Who),
     /// Repairs all links of parties.
     Heal,
-    /// Sets the party's clock: milliseconds that it is ahead, and its speed in percent.
-    Clock(Party, i64, u32),
+    /// Sets a party's clock.
+    Clock {
+        /// The party.
+        who: Party,
+        /// How far the clock is ahead.
+        ahead_ms: i64,
+        /// Its speed, in percent of the true speed.
+        percent: u32,
+    },
     /// Makes the party's next fsync fail with EIO.
     FailedSync(Party),
     /// Fills the party's disk.
     FullDisk(Party),
     /// Frees the disks of all parties.
     FreeDisks,
-    /// Slows the party's disk: up to this many milliseconds before and after each access.
-    SlowDisk(Party, u64),
+    /// Slows a party's disk.
+    SlowDisk {
+        /// The party.
+        who: Party,
+        /// The longest delay before and after each access.
+        ms: u64,
+    },
 }
 
 impl fmt::Display for PartyFault {
@@ -62,13 +74,13 @@ impl fmt::Display for PartyFault {
             PartyFault::OneWay(who, node) => write!(f, "one way {who} to n{node}"),
             PartyFault::HalfOpen(from, to) => write!(f, "calls of {from} to {to} get no answer"),
             PartyFault::Heal => f.write_str("heal the parties' links"),
-            PartyFault::Clock(who, ahead, percent) => {
+            PartyFault::Clock { who, ahead_ms: ahead, percent } => {
                 write!(f, "clock of {who} is ahead by {ahead} ms and runs at {percent} %")
             }
             PartyFault::FailedSync(who) => write!(f, "next fsync of {who} fails"),
             PartyFault::FullDisk(who) => write!(f, "full disk of {who}"),
             PartyFault::FreeDisks => f.write_str("free the parties' disks"),
-            PartyFault::SlowDisk(who, ms) => write!(f, "disk of {who} takes {ms} ms"),
+            PartyFault::SlowDisk { who, ms } => write!(f, "disk of {who} takes {ms} ms"),
         }
     }
 }
@@ -92,12 +104,14 @@ impl PartyFault {
             ["heal", "the", "parties'", "links"] => PartyFault::Heal,
             ["clock", ..] => {
                 let (who, ahead_ms, percent) = clock_in(words)?;
-                PartyFault::Clock(party_with_name(&who)?, ahead_ms, percent)
+                PartyFault::Clock { who: party_with_name(&who)?, ahead_ms, percent }
             }
             ["next", "fsync", "of", who, "fails"] => PartyFault::FailedSync(party_with_name(who)?),
             ["full", "disk", "of", who] => PartyFault::FullDisk(party_with_name(who)?),
             ["free", "the", "parties'", "disks"] => PartyFault::FreeDisks,
-            ["disk", "of", who, "takes", ms, "ms"] => PartyFault::SlowDisk(party_with_name(who)?, ms.parse().ok()?),
+            ["disk", "of", who, "takes", ms, "ms"] => {
+                PartyFault::SlowDisk { who: party_with_name(who)?, ms: ms.parse().ok()? }
+            }
             _ => return None,
         })
     }
@@ -113,7 +127,7 @@ pub fn all_parties() -> [Party; 7] {
     [va, vb, vc, vd, SENTINEL, ACTUATOR, GATE]
 }
 
-/// Draws the details of one kind of fault.
+/// Generates the details of one kind of fault.
 type Make = fn(&mut Rng, Nodes) -> PartyFault;
 
 /// Weights of the random mix. Repairs outweigh faults, so that ballots and stops are interrupted and then
@@ -132,12 +146,12 @@ const WEIGHTS: [(u64, Make); 15] = [
     (3, |rng, _| PartyFault::FailedSync(party(rng))),
     (3, |rng, _| PartyFault::FullDisk(party(rng))),
     (8, |_, _| PartyFault::FreeDisks),
-    (6, |rng, _| PartyFault::SlowDisk(party(rng), rng.between(1, 400))),
+    (6, |rng, _| PartyFault::SlowDisk { who: party(rng), ms: rng.between(1, 400) }),
     (6, half_open_fault),
 ];
 
-/// Draws the next fault in a world with these nodes.
-pub fn draw(rng: &mut Rng, nodes: Nodes) -> PartyFault {
+/// Generates the next fault in a world with these nodes.
+pub fn generate(rng: &mut Rng, nodes: Nodes) -> PartyFault {
     let total = WEIGHTS.iter().map(|(weight, _)| weight).sum();
     let mut roll = rng.below(total);
     for (weight, make) in WEIGHTS {
@@ -182,8 +196,8 @@ fn clock_fault(rng: &mut Rng) -> PartyFault {
     let ahead = i64::try_from(rng.below(7_200_000)).unwrap_or_default() - 3_600_000;
     let percent = [50, 80, 100, 120, 200];
     match rng.below(3) {
-        0 => PartyFault::Clock(who, 0, 100),
-        _ => PartyFault::Clock(who, ahead, rng.one_of(&percent).unwrap_or(100)),
+        0 => PartyFault::Clock { who, ahead_ms: 0, percent: 100 },
+        _ => PartyFault::Clock { who, ahead_ms: ahead, percent: rng.one_of(&percent).unwrap_or(100) },
     }
 }
 
@@ -199,7 +213,7 @@ mod tests {
         let mut rng = Seed(5).rng("party faults");
         let (mut kinds, mut killed) = (BTreeSet::new(), BTreeSet::new());
         for _ in 0..3_000 {
-            let fault = draw(&mut rng, 1..=3);
+            let fault = generate(&mut rng, 1..=3);
             match fault {
                 PartyFault::CutFromParty(one, other) => assert_ne!(one, other),
                 PartyFault::HalfOpen(from, to) => assert_ne!(from, to),

@@ -57,13 +57,17 @@ impl Persons {
                 self.required = genesis.constitution.human_approvals_required;
                 let keys = genesis.human_keys.iter();
                 self.keys.extend(keys.map(|key| (key.id(), key.clone())));
-                self.scopes.extend(genesis.subjects.iter().map(|it| (it.subject_id.clone(), it.scopes.clone())));
+                self.scopes.extend(
+                    genesis.subjects.iter().map(|subject| (subject.subject_id.clone(), subject.scopes.clone())),
+                );
             }
-            Event::ConstitutionAmended { constitution: it } => {
-                self.required = it.human_approvals_required;
-                self.owner_rules = it.owner_rules();
+            Event::ConstitutionAmended { constitution } => {
+                self.required = constitution.human_approvals_required;
+                self.owner_rules = constitution.owner_rules();
             }
-            Event::SubjectChanged { subject: it } => _ = self.scopes.insert(it.subject_id.clone(), it.scopes.clone()),
+            Event::SubjectChanged { subject } => {
+                _ = self.scopes.insert(subject.subject_id.clone(), subject.scopes.clone())
+            }
             Event::HumanKeyChanged { key } => {
                 self.keys.insert(key.id(), (**key).clone());
             }

@@ -5,10 +5,8 @@
 //! ```text
 //!   a disk breaks a promise     in crate::disk for nodes, in this file for other processes
 //!   a check is switched off     the list in that crate's planted.rs; no shipped binary has the switch
-//!   an answer is forged         a status without a read point
+//!   an answer is forged         a status from a state that no majority has just confirmed, and that may be stale
 //! ```
-//!
-//! A *read point* is a log position that a majority has just confirmed. A node that answers without one may be behind.
 //!
 //! Every invariant appears here at least once. An invariant that has never failed might be unable to fail.
 

@@ -1,6 +1,5 @@
-//! Builds the records for *routine changes*: landings on certain branches that a policy clause approves without a vote.
-//! These records are the clause of the constitution, and the receipts of the runner that the clause names. A *gate*
-//! here is a named test, not the git gate.
+//! Builds the records with which a policy clause approves landings on the branches under [`ROUTINE`] without a vote:
+//! the clause of the constitution, and the receipts of the runner that the clause names.
 
 use redlatch_types::records::{
     ActionClass, GateFindings, GateReceipt, GateVerdict, PolicyClause, ResourceScope, RiskClass, Text,
@@ -11,9 +10,9 @@ use crate::organism::{Organism, REPOSITORY};
 
 /// Branches for routine changes.
 pub const ROUTINE: &str = "refs/heads/routine/";
-/// The gate that routine changes must pass.
-const GATE: &str = "tests";
-/// The runner of that gate. It also verifies missions.
+/// The test that routine changes must pass.
+const REQUIRED_TEST: &str = "tests";
+/// The runner of that test. It also verifies missions.
 pub const RUNNER: &str = "runner";
 
 impl Organism {
@@ -27,7 +26,7 @@ impl Organism {
                 repository: name(REPOSITORY),
                 ref_prefix: Text::lossy(ROUTINE),
             }],
-            required_gates: vec![name(GATE)],
+            required_gates: vec![name(REQUIRED_TEST)],
             runners: vec![self.party_key(RUNNER).public_key()],
         }
     }
@@ -48,7 +47,7 @@ impl Organism {
 /// An unsigned receipt that a candidate has passed `make test`.
 pub(crate) fn passed_receipt(candidate: Digest) -> GateReceipt {
     GateReceipt {
-        gate_id: name(GATE),
+        gate_id: name(REQUIRED_TEST),
         spec_version: Text::lossy("1"),
         harness_fixture_digest: Digest::of(b"harness"),
         environment_digest: Digest::of(b"environment"),

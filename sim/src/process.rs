@@ -1,6 +1,5 @@
-//! Runs one simulated node. Its *seat* is the node's machine, with its disk and its settings. The product's node
-//! process runs there, and the seat outlives the process. This file also has the *stage*: what all processes of a run
-//! share.
+//! Runs one simulated node. The product's node process runs on a [`NodeMachine`], which outlives it.
+//! This file also has the [`RunContext`].
 //!
 //! ```text
 //!   disk, clock, crash trap   ──start─▶ RecordedEngine ─▶ NodeProcess ─▶ exit, with its reason
@@ -32,7 +31,7 @@ use redlatch_types::limits::LATEST_LEVEL;
 
 use crate::disk::{CrashTrap, DiskBug, RecordedEngine};
 use crate::half_open::HalfOpen;
-use crate::history::{DiskEvent, History};
+use crate::history::{DiskEvent, RunObservations};
 use crate::organism::{Organism, node_name};
 use crate::refs::Refs;
 use crate::replayed_messages::SentMessages;
@@ -52,11 +51,11 @@ const CLIENTS_PORT: u16 = 7401;
 
 /// What all processes of one run share.
 #[derive(Clone)]
-pub struct Stage {
+pub struct RunContext {
     /// Names and keys of all participants.
     pub organism: Arc<Organism>,
     /// What happened, for the invariants.
-    pub history: Arc<Mutex<History>>,
+    pub observed: Arc<Mutex<RunObservations>>,
     /// What happened, as text.
     pub trace: Trace,
     /// Digests of the latest states.
@@ -73,7 +72,7 @@ pub struct Stage {
     pub half_open: HalfOpen,
 }
 
-impl Stage {
+impl RunContext {
     /// Microseconds of simulated time since the run began.
     pub fn now_us(&self) -> u64 {
         u64::try_from(self.begun.elapsed().as_micros()).unwrap_or(u64::MAX)
@@ -88,32 +87,32 @@ impl Stage {
     pub fn show_state(&self, node: u64, index: u64, authority: &Authority) -> Digest {
         let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
         let digest = states.digest(index, authority);
-        let mut history = self.history();
-        History::observe(&mut history.states, index, digest, node);
-        history.take_mission_path(authority);
+        let mut observed = self.observed();
+        RunObservations::observe(&mut observed.states, index, digest, node);
+        observed.take_mission_path(authority);
         digest
     }
 
     /// Begins the record of the journal's next history, which keeps these leaves. All nodes must be down.
     pub fn begin_history(&self, kept: &[Vec<u8>]) {
         *self.states.lock().unwrap_or_else(PoisonError::into_inner) = States::default();
-        let mut history = self.history();
-        let earlier = std::mem::take(&mut *history);
-        *history = History::after(earlier, kept);
+        let mut observed = self.observed();
+        let earlier = std::mem::take(&mut *observed);
+        *observed = RunObservations::after(earlier, kept);
     }
 
-    /// Locks the history.
-    pub fn history(&self) -> MutexGuard<'_, History> {
-        // If a node panics, the run ends. The report can still read the history.
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Locks the observations.
+    pub fn observed(&self) -> MutexGuard<'_, RunObservations> {
+        // If a node panics, the run ends. The report can still read the observations.
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The machine of a node.
-pub struct Seat {
+/// The machine of a node, with its disk and its settings.
+pub struct NodeMachine {
     /// The node's number.
     pub id: u64,
-    stage: Stage,
+    context: RunContext,
     /// Whether the node may rejoin as a learner after its disk lost data.
     may_rejoin: AtomicBool,
     /// Whether the node's setting `quarantine` is on.
@@ -122,10 +121,10 @@ pub struct Seat {
     build: AtomicU64,
     crash_trap: CrashTrap,
     disk_bug: DiskBug,
-    inner: Mutex<SeatState>,
+    inner: Mutex<MachineState>,
 }
 
-struct SeatState {
+struct MachineState {
     disk: SimDisk,
     /// Whether the disk has the store of an earlier history of the journal.
     is_outdated: bool,
@@ -145,18 +144,18 @@ pub fn clients_address(node: u64) -> String {
     format!("10.0.0.{node}:{CLIENTS_PORT}")
 }
 
-impl Seat {
-    /// A seat with a new disk.
-    pub fn new(id: u64, stage: Stage, disk_bug: DiskBug) -> Seat {
-        Seat {
+impl NodeMachine {
+    /// A machine with a new disk.
+    pub fn new(id: u64, context: RunContext, disk_bug: DiskBug) -> NodeMachine {
+        NodeMachine {
             id,
-            stage,
+            context,
             may_rejoin: AtomicBool::new(false),
             has_quarantine: AtomicBool::new(false),
             build: AtomicU64::new(LATEST_LEVEL),
             crash_trap: CrashTrap::default(),
             disk_bug,
-            inner: Mutex::new(SeatState {
+            inner: Mutex::new(MachineState {
                 disk: SimDisk::new(),
                 is_outdated: false,
                 finding: None,
@@ -178,14 +177,14 @@ impl Seat {
         (inner.disk, inner.is_outdated, inner.finding) = (disk, is_outdated, None);
     }
 
-    /// The stage for the next process. If the store is outdated, this stage has a throwaway history, so the invariants
+    /// The context for the next process. If the store is outdated, it has throwaway observations, so the invariants
     /// do not see what the store contains.
-    fn stage_for_disk(&self) -> Stage {
-        let mut stage = self.stage.clone();
+    fn context_for_disk(&self) -> RunContext {
+        let mut context = self.context.clone();
         if self.lock().is_outdated {
-            stage.history = Arc::default();
+            context.observed = Arc::default();
         }
-        stage
+        context
     }
 
     /// The crash trap in the node's storage engine.
@@ -230,7 +229,7 @@ impl Seat {
 
     /// Runs one process, from opening the disk to its exit.
     pub async fn run_process(self: Arc<Self>) {
-        self.stage.note(Who::Node(self.id), What::Starts);
+        self.context.note(Who::Node(self.id), What::Starts);
         let reason = match self.run().await {
             Ok(()) => "stopped".to_owned(),
             Err(failure) => {
@@ -241,7 +240,7 @@ impl Seat {
             }
         };
         let exits = What::Exits { reason: reason.clone() };
-        self.stage.note(Who::Node(self.id), exits);
+        self.context.note(Who::Node(self.id), exits);
         self.forget_process();
         self.disk().kill();
         self.lock().exit = Some(reason);
@@ -252,42 +251,42 @@ impl Seat {
         if let Some(finding) = finding {
             return self.run_in_quarantine(&finding).await;
         }
-        let stage = self.stage_for_disk();
-        let mut process = NodeProcess::start(self.parts(&stage)?).await?;
+        let context = self.context_for_disk();
+        let mut process = NodeProcess::start(self.parts(&context)?).await?;
         if self.lock().is_outdated {
-            self.stage.history().outdated_nodes.insert(self.id);
+            self.context.observed().outdated_nodes.insert(self.id);
         }
-        if let Some(parties) = self.stage.parties.get() {
-            let organism = &self.stage.organism;
+        if let Some(parties) = self.context.parties.get() {
+            let organism = &self.context.organism;
             let credentials = credentials(organism, Role::Node, &node_name(self.id));
             process.coordinate(&Dialer::new(credentials), parties)?;
         }
         self.lock().raft = Some(process.raft().clone());
         let detail = String::new();
-        self.stage.note(Who::Node(self.id), What::Runs { detail });
-        world::spawn(observe(stage, self.id, process.raft().clone()));
+        self.context.note(Who::Node(self.id), What::Runs { detail });
+        world::spawn(observe(context, self.id, process.raft().clone()));
         process.run(std::future::pending()).await
     }
 
     /// Waits until an operator ends the quarantine. Then marks the store as a real node does, so that the node rejoins
     /// as a learner at its next start. A damaged store is first replaced by an empty one.
     async fn run_in_quarantine(&self, finding: &DataFault) -> Result<(), StartFailure> {
-        let credentials = credentials(&self.stage.organism, Role::Node, &node_name(self.id));
+        let credentials = credentials(&self.context.organism, Role::Node, &node_name(self.id));
         let address = socket(&clients_address(self.id));
         let quarantine = Quarantine::start(finding, address, &credentials, &Diagnostics::default()).await?;
-        self.stage.note(Who::Node(self.id), "is in quarantine");
+        self.context.note(Who::Node(self.id), "is in quarantine");
         quarantine.run(std::future::pending()).await?;
         let disk = if finding.cause.keeps_store() { self.disk() } else { SimDisk::new() };
         let store = disk.open_cutting(&data_loss_record()).map_err(StartError::from)?;
         store.write(data_loss_record(), Durability::Synced).await.map_err(StartError::from)?;
         self.replace_disk(disk, false);
-        self.stage.history().disks.entry(self.id).or_default().extend([DiskEvent::Replaced, DiskEvent::MayRejoin]);
+        self.context.observed().disks.entry(self.id).or_default().extend([DiskEvent::Replaced, DiskEvent::MayRejoin]);
         Ok(())
     }
 
-    fn parts(&self, stage: &Stage) -> Result<NodeParts<RecordedEngine>, StartFailure> {
-        let organism = &stage.organism;
-        let engine = RecordedEngine::open(&self.disk(), self.id, stage, &self.crash_trap, self.disk_bug)
+    fn parts(&self, context: &RunContext) -> Result<NodeParts<RecordedEngine>, StartFailure> {
+        let organism = &context.organism;
+        let engine = RecordedEngine::open(&self.disk(), self.id, context, &self.crash_trap, self.disk_bug)
             .map_err(|fault| StartFailure::Raft(fault.into()))?;
         // The configuration lists the nodes that existed when this node was installed. The node learns the addresses of
         // later nodes from their admissions.
@@ -317,7 +316,7 @@ impl Seat {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, SeatState> {
+    fn lock(&self) -> MutexGuard<'_, MachineState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -333,7 +332,7 @@ pub(crate) fn socket(address: &str) -> SocketAddr {
 }
 
 /// Records when a node gains or loses leadership, until its process ends.
-async fn observe(stage: Stage, node: u64, raft: Raft) {
+async fn observe(context: RunContext, node: u64, raft: Raft) {
     let mut applied_positions = raft.watch_applied_position();
     let mut recorded_term = None;
     loop {
@@ -343,13 +342,13 @@ async fn observe(stage: Stage, node: u64, raft: Raft) {
         if leading_term != recorded_term {
             recorded_term = leading_term;
             let what = if let Some(term) = leading_term {
-                History::observe(&mut stage.history().leaders, term, node, node);
+                RunObservations::observe(&mut context.observed().leaders, term, node, node);
                 What::Leads { term }
             } else {
                 let term = metrics.term;
                 What::LeadsNoMore { term }
             };
-            stage.note(Who::Node(node), what);
+            context.note(Who::Node(node), what);
         }
         tokio::select! {
             biased;

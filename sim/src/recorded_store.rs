@@ -16,8 +16,8 @@ use redlatch_types::note::Note;
 use redlatch_types::records::RedScope;
 use redlatch_types::{Canonical, Digest, VerifierId};
 
-use crate::history::{BallotSeen, History, HoldSeen, NonceSeen};
-use crate::process::Stage;
+use crate::history::{BallotSeen, HoldSeen, NonceSeen, RunObservations};
+use crate::process::RunContext;
 use crate::trace::{What, Who};
 
 /// The verifier's table of ballots.
@@ -32,58 +32,58 @@ const HOLD: (Table, &[u8]) = (Table("hold"), b"state");
 pub struct RecordedStore {
     inner: SimStore,
     who: &'static str,
-    stage: Stage,
+    context: RunContext,
 }
 
 impl RecordedStore {
     /// Records what `inner` makes durable for the party with this name.
-    pub fn new(inner: SimStore, who: &'static str, stage: Stage) -> RecordedStore {
-        RecordedStore { inner, who, stage }
+    pub fn new(inner: SimStore, who: &'static str, context: RunContext) -> RecordedStore {
+        RecordedStore { inner, who, context }
     }
 
     /// The scopes that an actuator with this state denies.
-    fn held_in(&self, state: &[u8], history: &History) -> BTreeSet<RedScope> {
-        let roster = history.journal.replacements.roster.as_ref();
-        let sentinel = roster.unwrap_or(&self.stage.organism.genesis.roster).sentinel.key;
+    fn held_in(&self, state: &[u8], observed: &RunObservations) -> BTreeSet<RedScope> {
+        let roster = observed.journal.replacements.roster.as_ref();
+        let sentinel = roster.unwrap_or(&self.context.organism.genesis.roster).sentinel.key;
         let hold = Hold::load(Some(state), sentinel);
         hold.held().map(|it| it.scope.clone()).collect()
     }
 
-    /// Records a stored ballot in the trace and in the history.
+    /// Records a stored ballot in the trace and for the invariants.
     fn record(&self, ballot: &BallotRecord) {
         let verifier: VerifierId = self.who.parse().expect("the name is valid");
         let seen = summarize(ballot);
         let short = &ballot.intent_digest.to_string()[..12];
-        let (issues, shares) = (ballot.nonce_batches.len(), seen.packages.len());
-        let opened = if seen.sheet.is_some() { "opened" } else { "sealed" };
-        self.stage.note(
+        let (batches, shares) = (ballot.nonce_batches.len(), seen.packages.len());
+        let opened = if seen.seal_list.is_some() { "opened" } else { "sealed" };
+        self.context.note(
             Who::Party(self.who),
-            What::Keeps { ballot: format!("{opened} vote on {short}: {issues} issues, {shares} shares") },
+            What::Keeps { ballot: format!("{opened} vote on {short}: {batches} issues, {shares} shares") },
         );
         let key = (verifier, ballot.intent_digest);
-        let mut history = self.stage.history();
-        history.ballots.entry(key).or_default().push(seen);
+        let mut observed = self.context.observed();
+        observed.ballots.entry(key).or_default().push(seen);
     }
 }
 
 /// What the invariants need of a ballot.
 fn summarize(ballot: &BallotRecord) -> BallotSeen {
     let mut nonces = Vec::new();
-    for issue in &ballot.nonce_batches {
+    for batch in &ballot.nonce_batches {
         // Commitments without a valid signature of the verifier are not its own.
-        let Ok(signed) = issue.commitments.open::<SigningCommitments>() else {
+        let Ok(signed) = batch.commitments.open::<SigningCommitments>() else {
             continue;
         };
         let record = signed.record();
         nonces.extend(record.commitments.iter().map(|commitment| NonceSeen {
-            boot: issue.boot_number,
-            issue: record.batch_number,
+            boot: batch.boot_number,
+            batch: record.batch_number,
             commitment: Digest::of(&commitment.to_canonical()),
         }));
     }
     BallotSeen {
         vote: ballot.vote.digest(),
-        sheet: ballot.opened_seal_list.as_ref().map(|sheet| sheet.digest()),
+        seal_list: ballot.opened_seal_list.as_ref().map(|it| it.digest()),
         nonces,
         packages: ballot.released.iter().map(|it| it.package_digest).collect(),
     }
@@ -100,15 +100,15 @@ impl Store for RecordedStore {
             .inner
             .write(|view| work(&mut Recording { view, ballots: &mut ballots, heads: &mut heads, held: &mut held }))?;
         ballots.iter().for_each(|ballot| self.record(ballot));
-        let mut history = self.stage.history();
+        let mut observed = self.context.observed();
         for head in heads {
-            history.witness(&head, self.who);
+            observed.witness(&head, self.who);
         }
-        let at_us = self.stage.now_us();
-        let held = held.map(|state| self.held_in(&state, &history));
+        let at_us = self.context.now_us();
+        let held = held.map(|state| self.held_in(&state, &observed));
         let held = held.map(|scopes| HoldSeen { at_us, scopes });
-        history.gate.held.extend(held);
-        drop(history);
+        observed.gate.held.extend(held);
+        drop(observed);
         Ok(value)
     }
 }

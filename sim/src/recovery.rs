@@ -7,10 +7,10 @@
 //! ```
 
 use redlatch_journal::{Authority, State};
-use redlatch_types::records::{JournalTreeHead, JournalRecovery, RootAct, Roster, Text};
+use redlatch_types::records::{JournalRecovery, JournalTreeHead, RootAct, Roster, Text};
 use redlatch_types::{Digest, Envelope, NotCanonical, RosterEpoch, SignatureScope};
 
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::organism::Organism;
 use crate::replacement::Server;
 
@@ -27,8 +27,8 @@ pub struct Findings {
 
 impl Findings {
     /// The findings after a loss of the nodes. `state` is the last state of a lost node.
-    pub fn new(history: &History, state: Authority) -> Findings {
-        let last_head = history.heads.last_key_value().and_then(|(size, roots)| {
+    pub fn new(observed: &RunObservations, state: Authority) -> Findings {
+        let last_head = observed.heads.last_key_value().and_then(|(size, roots)| {
             let (root, _) = roots.first_key_value()?;
             let (size, root) = (*size, *root);
             Some(JournalTreeHead { size, root })
@@ -117,7 +117,7 @@ mod tests {
         let entry = EntryId { term: 1, leader: 1, index: 1 };
         let applied = state.apply(entry, &[genesis.to_canonical()]);
         let mut kept = state_after(&applied.leaves).expect("every leaf is an event");
-        let findings = Findings::new(&History::default(), kept.authority.clone());
+        let findings = Findings::new(&RunObservations::default(), kept.authority.clone());
         let draft = Draft { kept: kept.size_and_root(), last_number: 1_000 };
         let act = organism.recovery_act(&kept, &findings, draft);
         let act = act.expect("the genesis is there");

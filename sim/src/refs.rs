@@ -3,10 +3,10 @@
 //!
 //! ```text
 //!   push begins ─▶ the gate allows it ─▶ its ref moves from old to new, or not ─▶ push ends
-//!                                      └─ or the host is killed: then the ref never moves
+//!                                      └─ or the git server is killed: then the ref never moves
 //! ```
 //!
-//! The *host* is the simulated git server. Every move is recorded in the run's history, for the invariants.
+//! Every move is recorded for the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,14 +14,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use redlatch_gate::rules::binding::RequestedMove;
 use redlatch_gate::rules::settle::PushLiveness;
 use redlatch_gate::state::PusherId;
-use redlatch_gate::{GateError, PendingWork, GateRefusal, RefStore};
+use redlatch_gate::{GateError, GateRefusal, PendingWork, RefStore};
 use redlatch_types::IntentDigest;
 use redlatch_types::records::{RollbackOrder, Text};
 
 use crate::forge::ForgeState;
 use crate::history::RefMove;
 use crate::organism::GATE;
-use crate::process::Stage;
+use crate::process::RunContext;
 use crate::trace::Who;
 
 /// The refs and the pushes. Clones share them.
@@ -32,7 +32,7 @@ pub struct Refs(Arc<Mutex<RefsState>>);
 struct RefsState {
     /// The value of each ref.
     heads: BTreeMap<Text, Vec<u8>>,
-    /// How often the host has started.
+    /// How often the git server has started.
     boot: u64,
     /// The number of the latest push.
     pushes: u64,
@@ -65,22 +65,22 @@ impl Refs {
     }
 }
 
-/// The repository as the host's processes see it. It records every move.
-pub(crate) struct Remote(Stage);
+/// The repository as the git server's processes see it. It records every move.
+pub(crate) struct Remote(RunContext);
 
 impl Remote {
     /// The repository of this world.
-    pub(crate) fn new(stage: &Stage) -> Remote {
-        Remote(stage.clone())
+    pub(crate) fn new(context: &RunContext) -> Remote {
+        Remote(context.clone())
     }
 
-    /// Records a start of the host. No earlier push can move a ref any more.
+    /// Records a start of the git server. No earlier push can move a ref any more.
     pub(crate) fn boot(&self) {
         let mut inner = self.0.refs.lock();
         inner.boot += 1;
         inner.running_pushes.clear();
         drop(inner);
-        self.0.history().gate.is_present = true;
+        self.0.observed().gate.is_present = true;
     }
 
     /// The value of each ref.
@@ -126,7 +126,7 @@ impl Remote {
         let direction = if is_rollback { "back" } else { "forward" };
         let what = format_args!("{} moves {direction}", wanted.reference);
         self.0.note(Who::Party(GATE), what);
-        self.0.history().gate.moved.push(moved);
+        self.0.observed().gate.moved.push(moved);
         true
     }
 }
@@ -147,6 +147,10 @@ impl RefStore for Remote {
     fn pusher(&self, id: &PusherId, _: &Text) -> PushLiveness {
         let inner = self.0.refs.lock();
         let is_of_this_boot = id.boot.as_str() == inner.boot.to_string();
-        if is_of_this_boot && inner.running_pushes.contains(&id.pid) { PushLiveness::MayStillMove } else { PushLiveness::Gone }
+        if is_of_this_boot && inner.running_pushes.contains(&id.pid) {
+            PushLiveness::MayStillMove
+        } else {
+            PushLiveness::Gone
+        }
     }
 }

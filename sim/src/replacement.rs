@@ -1,7 +1,7 @@
 //! The replacement of a lost verifier, sentinel or actuator by an act of the root.
 //!
 //! The first half of this file builds such acts for the scenarios. The second half collects what the journal's leaves
-//! say about them, for the invariants. An act has a *statement*, which names each old key that it replaces.
+//! say about them, for the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ pub struct Server {
     /// The party.
     pub party: Party,
     /// Numbers the party's servers. The server from the founding has the number 0.
-    pub generation: u64,
+    pub number: u64,
 }
 
 impl Server {
@@ -34,9 +34,9 @@ impl Server {
     }
 
     fn key_name(self) -> String {
-        match self.generation {
+        match self.number {
             0 => self.party.to_owned(),
-            generation => format!("{} {generation}", self.party),
+            number => format!("{} {number}", self.party),
         }
     }
 }
@@ -61,8 +61,8 @@ impl Organism {
         Some(act)
     }
 
-    /// Puts the keys of these servers into an act's roster and kernel, and adds the statement. `kept` is the last
-    /// journal head that the act keeps. The new servers get no admissions, because the simulated world has no TLS.
+    /// Puts the keys of these servers into an act's roster and kernel, and lists the old keys. `kept` is the last
+    /// tree head that the act keeps. The new servers get no admissions, because the simulated world has no TLS.
     pub(crate) fn seat_servers(&self, act: &mut RootAct, kept: JournalTreeHead, servers: &[Server]) {
         let before = act.roster.clone();
         for server in servers {
@@ -77,7 +77,8 @@ impl Organism {
             } else if server.party == ACTUATOR {
                 act.roster.actuator.key = key;
             }
-            for seat in act.roster.verifiers.iter_mut().filter(|it| it.verifier_id.as_str() == server.party) {
+            for seat in act.roster.verifiers.iter_mut().filter(|verifier| verifier.verifier_id.as_str() == server.party)
+            {
                 seat.vote_key = key;
                 seat.witness_key = server.witness_key(self).public_key();
             }
@@ -88,12 +89,12 @@ impl Organism {
     }
 }
 
-/// What an act of the root has replaced. It follows from the rosters, and not from the act's statement.
+/// What an act of the root has replaced. It follows from the rosters, and not from the act's own list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replaced {
     /// The keys that were in the previous roster, and are not in the act's roster.
     pub(crate) old_keys: BTreeSet<PublicKey>,
-    /// The old keys that the statement names.
+    /// The old keys that the act lists.
     pub(crate) stated_keys: BTreeSet<PublicKey>,
     /// Whether the act replaces a verifier.
     pub(crate) has_verifier: bool,
@@ -119,7 +120,9 @@ impl Replacements {
         match event {
             Event::Bootstrapped { genesis, .. } => self.roster = Some(genesis.roster.clone()),
             Event::QuorumKeyActivated { .. } => _ = self.ceremonies.insert(position),
-            Event::RootActed { act, .. } => self.acts.extend(self.roster.as_ref().map(|it| (position, replaced(it, act)))),
+            Event::RootActed { act, .. } => {
+                self.acts.extend(self.roster.as_ref().map(|it| (position, replaced(it, act))))
+            }
             _ => {}
         }
         if let Some(roster) = event.roster() {
@@ -130,7 +133,7 @@ impl Replacements {
 
 fn replaced(before: &Roster, act: &RootAct) -> Replaced {
     let keys = |roster: &Roster| -> BTreeSet<PublicKey> {
-        let verifiers = roster.verifiers.iter().flat_map(|it| [it.vote_key, it.witness_key]);
+        let verifiers = roster.verifiers.iter().flat_map(|verifier| [verifier.vote_key, verifier.witness_key]);
         verifiers.chain([roster.sentinel.key, roster.actuator.key]).collect()
     };
     let old_keys = &keys(before) - &keys(&act.roster);
@@ -145,7 +148,7 @@ fn replaced(before: &Roster, act: &RootAct) -> Replaced {
 /// The records in an event that a verifier, the sentinel or the actuator has signed.
 fn signed_records(event: &Event) -> Vec<&Envelope> {
     match event {
-        Event::Authorized { authorization: it } => it.votes().iter().chain([&it.green]).collect(),
+        Event::Authorized { authorization } => authorization.votes().iter().chain([&authorization.green]).collect(),
         Event::QuorumKeyActivated { confirmations, .. } => confirmations.iter().collect(),
         Event::StopPathProven { pulse, confirmation: heard, .. } => vec![pulse, heard],
         Event::RedLatched { envelope: record, .. }

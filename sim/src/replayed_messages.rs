@@ -17,7 +17,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::peer_client::PeerClient;
 
 use crate::organism::node_name;
-use crate::process::{Stage, credentials, peers_address};
+use crate::process::{RunContext, credentials, peers_address};
 use crate::trace::Who;
 
 /// Number of messages that are kept.
@@ -57,8 +57,8 @@ impl SentMessages {
 }
 
 /// Delivers an earlier message again, to `node`. `ago` counts back from the latest message.
-pub async fn deliver_again(stage: Stage, node: u64, ago: usize) {
-    let Some(message) = stage.sent_messages.message_before(ago) else {
+pub async fn deliver_again(context: RunContext, node: u64, ago: usize) {
+    let Some(message) = context.sent_messages.message_before(ago) else {
         return;
     };
     let (sender, term, word) = match &message {
@@ -68,13 +68,13 @@ pub async fn deliver_again(stage: Stage, node: u64, ago: usize) {
     if sender == node {
         return;
     }
-    let mut client = client(&stage, sender, node);
+    let mut client = client(&context, sender, node);
     let answered = match message {
         PeerMessage::Append(it) => send_append(client, it).await.is_some(),
         PeerMessage::Vote(it) => client.vote(it).await.is_ok(),
     };
     let result = if answered { "accepted" } else { "rejected" };
-    stage.note(Who::Node(node), format_args!("an old {word} of n{sender} in term {term} is {result}"));
+    context.note(Who::Node(node), format_args!("an old {word} of n{sender} in term {term} is {result}"));
 }
 
 /// Sends one append on a stream of its own. `None` if the peer refuses the append, or does not answer.
@@ -88,8 +88,8 @@ fn term_of(vote: Option<&v1::RaftVote>) -> u64 {
 }
 
 /// A client of the peer service of `node`, with the identity of `sender`.
-pub(crate) fn client(stage: &Stage, sender: u64, node: u64) -> Peer {
-    let organism = &stage.organism;
+pub(crate) fn client(context: &RunContext, sender: u64, node: u64) -> Peer {
+    let organism = &context.organism;
     let peer = PeerIdentity::new(organism.id(), Role::Node, node_name(node)).expect("simulated names are valid");
     let connection = Dialer::new(credentials(organism, Role::Node, &node_name(sender)))
         .channel(&peers_address(node), &peer)

@@ -1,9 +1,8 @@
 //! Collects what the leaves of the journal say about landing requests, for the invariants of the landing queue. This
 //! file calls none of the queue's own rules, so that a defect in those rules is detected.
 //!
-//! The git gate builds a request's commit on top of a *base*, which may not have landed yet, and freezes an intent for
-//! it. A *review* is an intent that persons answer, but that is never decided itself. A later intent uses its
-//! approvals.
+//! The git gate builds a request's commit on a base that may not have landed yet, and freezes an intent for it. An
+//! intent that persons review is never decided itself: a later intent uses its approvals.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,10 +23,10 @@ pub struct Request {
     /// Position of its first leaf.
     pub requested_at: u64,
     /// The subjects that have built it, or have frozen an intent for it.
-    pub carriers: BTreeSet<SubjectId>,
+    pub builders: BTreeSet<SubjectId>,
     /// The commit on top of which it was last built.
     pub base: Option<Bytes>,
-    /// Whether `base` was the head of the branch at some time between that build and the request's end.
+    /// Whether `base` was the tip of the branch at some time between that build and the request's end.
     pub has_landed_base: bool,
     /// Position of the first RED in its scope while it was open.
     pub stopped_at: Option<u64>,
@@ -46,7 +45,7 @@ pub struct Request {
 pub struct RequestIntent {
     /// The frozen record.
     pub record: Intent,
-    /// Whether its base was the head at the freeze. For a review, the head at the build counts too.
+    /// Whether its base was the tip at the freeze. For a review, the tip at the build counts too.
     pub has_landed_base: bool,
     /// The keys that confirm this intent in its decision. `None` while it is undecided.
     pub confirmers: Option<BTreeSet<PublicKey>>,
@@ -65,21 +64,21 @@ pub struct Requests {
     pub by_id: BTreeMap<Digest, Request>,
     /// Number of leaves that have advanced a request.
     pub steps: u64,
-    /// The head of each branch, as the gate reported it after the last landing of a request.
-    heads: BTreeMap<GitRef, Bytes>,
-    /// The frozen intents of *harmless* changes: changes of the organism that leave the approvals of a review valid.
-    harmless_changes: BTreeSet<IntentDigest>,
+    /// The tip of each branch, as the gate reported it after the last landing of a request.
+    tips: BTreeMap<GitRef, Bytes>,
+    /// The frozen changes of the organism that leave the approvals of a review valid.
+    approval_keeping_changes: BTreeSet<IntentDigest>,
     /// The numbers of the epochs that such a change has begun.
-    harmless_epochs: BTreeSet<u64>,
+    approval_keeping_epochs: BTreeSet<u64>,
 }
 
 /// Whether a change only admits an agent, or promotes or renews a grant.
-fn is_harmless(change: &ActionPayload) -> bool {
+fn keeps_approvals(change: &ActionPayload) -> bool {
     match change {
-        ActionPayload::GrantChange(it) => matches!(**it, GrantPayload::Promote(_) | GrantPayload::Renew(_)),
-        ActionPayload::SubjectChange(it) => match &**it {
+        ActionPayload::GrantChange(change) => matches!(**change, GrantPayload::Promote(_) | GrantPayload::Renew(_)),
+        ActionPayload::SubjectChange(change) => match &**change {
             SubjectPayload::Enrol(subject) => subject.actor_kind == ActorKind::Agent,
-            SubjectPayload::Admit(it) => it.subject.actor_kind == ActorKind::Agent && it.human_keys.is_empty(),
+            SubjectPayload::Admit(admit) => admit.subject.actor_kind == ActorKind::Agent && admit.human_keys.is_empty(),
             _ => false,
         },
         _ => false,
@@ -100,7 +99,7 @@ impl Request {
             RedScope::ActionClass(it) => *it == ActionClass::Land,
             RedScope::Subject(it) => *it == self.agent || *it == self.record.executor_subject_id,
             RedScope::Mission(it) => Some(it) == self.record.mission_id.as_ref(),
-            RedScope::Intent(it) => self.intents.get(it).is_some_and(|it| !it.is_dropped),
+            RedScope::Intent(digest) => self.intents.get(digest).is_some_and(|it| !it.is_dropped),
         }
     }
 }
@@ -109,45 +108,47 @@ impl Requests {
     /// Records the first leaf that was written at a position. `intents` has the intent of each transaction.
     pub(crate) fn take(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) {
         match event {
-            Event::Frozen { digest, intent: record, .. } if is_harmless(&record.payload) => {
-                self.harmless_changes.insert(*digest);
+            Event::Frozen { digest, intent: record, .. } if keeps_approvals(&record.payload) => {
+                self.approval_keeping_changes.insert(*digest);
             }
             Event::Activated { transaction_id: id, receipt, .. }
-                if intents.get(id).is_some_and(|it| self.harmless_changes.contains(it)) =>
+                if intents.get(id).is_some_and(|intent| self.approval_keeping_changes.contains(intent)) =>
             {
-                self.harmless_epochs.insert(receipt.activated_autonomy_epoch.0);
+                self.approval_keeping_epochs.insert(receipt.activated_autonomy_epoch.0);
             }
             _ => {}
         }
         self.steps += u64::from(self.follow(position, event, intents).is_some());
         for request in self.by_id.values_mut().filter(|it| it.end.is_none()) {
-            let head = self.heads.get(&request.record.land.resource).cloned().unwrap_or_default();
-            request.has_landed_base |= request.base == Some(head);
-            if matches!(event, Event::RedLatched { stop: ground, .. } if ground.scopes.iter().any(|it| request.is_in(it))) {
+            let tip = self.tips.get(&request.record.land.resource).cloned().unwrap_or_default();
+            request.has_landed_base |= request.base == Some(tip);
+            if matches!(event, Event::RedLatched { stop, .. } if stop.scopes.iter().any(|it| request.is_in(it))) {
                 request.stopped_at.get_or_insert(position);
             }
         }
     }
 
-    /// Whether only harmless changes lie between the epoch of a review and the epoch of its use.
+    /// Whether every change between the epoch of a review and the epoch of its use keeps approvals.
     pub(crate) fn approval_lasts(&self, reviewed: AutonomyEpoch, used: AutonomyEpoch) -> bool {
-        (reviewed.0 + 1..=used.0).all(|it| self.harmless_epochs.contains(&it))
+        (reviewed.0 + 1..=used.0).all(|epoch| self.approval_keeping_epochs.contains(&epoch))
     }
 
     /// Returns the first contradiction that `find` sees in a request.
     pub(crate) fn check(&self, find: impl Fn(&Request) -> Option<&'static str>) -> Result<(), String> {
-        let found = self.by_id.iter().find_map(|(id, it)| Some(format!("request {id} {}", find(it)?)));
+        let found = self.by_id.iter().find_map(|(id, request)| Some(format!("request {id} {}", find(request)?)));
         found.map_or(Ok(()), Err)
     }
 
     /// Updates the request that the event belongs to. Returns `None` if the event advances no request.
     fn follow(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) -> Option<()> {
         match event {
-            Event::Queue { record: it, origination: origin } => self.change(position, it.request_id, &it.change, origin.as_deref())?,
+            Event::Queue { record, origination: origin } => {
+                self.change(position, record.request_id, &record.change, origin.as_deref())?
+            }
             Event::Frozen { digest, intent: record, origination: Some(origin), .. } => {
                 let request = self.by_id.get_mut(&record.request.as_ref()?.request_id)?;
                 let land = record.payload.land()?;
-                let has_landed_base = land.old == self.heads.get(&land.resource).cloned().unwrap_or_default()
+                let has_landed_base = land.old == self.tips.get(&land.resource).cloned().unwrap_or_default()
                     || record.is_review() && request.has_landed_base && request.base.as_ref() == Some(&land.old);
                 let record = (**record).clone();
                 let intent = RequestIntent {
@@ -159,24 +160,31 @@ impl Requests {
                     is_dropped: false,
                 };
                 request.intents.insert(*digest, intent);
-                request.carriers.insert(origin.subject_id.clone());
+                request.builders.insert(origin.subject_id.clone());
             }
-            Event::Authorized { authorization: it } => {
-                let digest = it.decision.binding.intent_digest;
-                let signed = it.confirmations.iter().filter_map(|it| it.open::<ChangeConfirmation>().ok());
-                let keys = signed.filter(|it| it.record().intent_digest == digest).map(|it| *it.key());
+            Event::Authorized { authorization } => {
+                let digest = authorization.decision.binding.intent_digest;
+                let signed = authorization
+                    .confirmations
+                    .iter()
+                    .filter_map(|envelope| envelope.open::<ChangeConfirmation>().ok());
+                let keys =
+                    signed.filter(|confirmation| confirmation.record().intent_digest == digest).map(|it| *it.key());
                 self.intent(&digest)?.confirmers = Some(keys.collect());
             }
-            Event::EffectClaimed { transaction_id: id, .. } => self.intent(intents.get(id)?)?.claimed_at = Some(position),
-            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, observed_head: head, .. } => {
-                let branch = self.intent(intents.get(id)?)?.record.payload.land()?.resource.clone();
-                self.heads.insert(branch, head.clone());
+            Event::EffectClaimed { transaction_id: id, .. } => {
+                self.intent(intents.get(id)?)?.claimed_at = Some(position)
             }
-            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Failed, .. } | Event::EffectResolved { transaction_id: id, outcome: OutcomeKind::Failed, .. } => {
+            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, observed_head: tip, .. } => {
+                let branch = self.intent(intents.get(id)?)?.record.payload.land()?.resource.clone();
+                self.tips.insert(branch, tip.clone());
+            }
+            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Failed, .. }
+            | Event::EffectResolved { transaction_id: id, outcome: OutcomeKind::Failed, .. } => {
                 self.intent(intents.get(id)?)?.failed_at = Some(position);
             }
             // The next two events change nothing here, but count as progress of a request.
-            Event::Committed { marker: it } if self.intent(&it.intent_digest).is_some() => {}
+            Event::Committed { marker } if self.intent(&marker.intent_digest).is_some() => {}
             Event::CheckRequested { job, .. } if job.requested.is_some() => {}
             _ => return None,
         }
@@ -190,7 +198,7 @@ impl Requests {
                     agent: record.agent(&origin?.subject_id).clone(),
                     record: (**record).clone(),
                     requested_at: position,
-                    carriers: BTreeSet::new(),
+                    builders: BTreeSet::new(),
                     base: None,
                     has_landed_base: false,
                     stopped_at: None,
@@ -203,9 +211,11 @@ impl Requests {
             QueueChange::Built { build, .. } => {
                 let request = self.by_id.get_mut(&id)?;
                 (request.base, request.has_landed_base) = (Some(build.onto.clone()), false);
-                request.carriers.insert(origin?.subject_id.clone());
+                request.builders.insert(origin?.subject_id.clone());
             }
-            QueueChange::Dropped(intent) | QueueChange::TooLarge { intent, .. } => self.intent(intent)?.is_dropped = true,
+            QueueChange::Dropped(intent) | QueueChange::TooLarge { intent, .. } => {
+                self.intent(intent)?.is_dropped = true
+            }
             QueueChange::Ended(end) => self.by_id.get_mut(&id)?.end = Some((position, (**end).clone())),
             QueueChange::Listed(own) => self.by_id.get_mut(&id)?.lines = own.lines().cloned(),
             QueueChange::Stacked(parent) => self.by_id.get_mut(&id)?.parent = Some(parent.request_id),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::event::Event;
 use redlatch_types::limits::STOP_LEVEL;
 use redlatch_types::records::{ActionPayload, ActorKind, ClientIdentity, Intent, KeyPayload, RedScope, SubjectPayload};
-use redlatch_types::{StopNumber, HumanKeyId, IntentDigest, SubjectId};
+use redlatch_types::{HumanKeyId, IntentDigest, StopNumber, SubjectId};
 
 /// What a revocation ends.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +20,7 @@ enum Revoked {
 pub(crate) struct Revocations {
     level: u64,
     subjects: BTreeMap<SubjectId, ClientIdentity>,
-    grounds: BTreeMap<StopNumber, Vec<RedScope>>,
+    stops: BTreeMap<StopNumber, Vec<RedScope>>,
     /// The latest intent of each proposed revocation that is not in force yet.
     waiting: BTreeMap<Revoked, IntentDigest>,
     /// Those whose intent a change or a stop has voided.
@@ -36,14 +36,15 @@ impl Revocations {
         match event {
             Event::Bootstrapped { genesis, .. } => {
                 self.level = genesis.feature_level;
-                self.subjects.extend(genesis.subjects.iter().map(|it| (it.subject_id.clone(), it.clone())));
+                self.subjects
+                    .extend(genesis.subjects.iter().map(|subject| (subject.subject_id.clone(), subject.clone())));
             }
             Event::FeatureLevelRaised { level, .. } => self.level = *level,
-            Event::RedLatched { stop: ground, .. } | Event::RootActed { stop: Some(ground), .. } => {
-                self.grounds.insert(ground.number, ground.scopes.clone());
+            Event::RedLatched { stop, .. } | Event::RootActed { stop: Some(stop), .. } => {
+                self.stops.insert(stop.number, stop.scopes.clone());
                 self.voided.extend(self.waiting.keys().cloned());
             }
-            Event::StopsReset { stops: reset } => self.grounds.retain(|it, _| !reset.contains(it)),
+            Event::StopsReset { stops: reset } => self.stops.retain(|it, _| !reset.contains(it)),
             Event::SubjectChanged { subject } => {
                 self.subjects.insert(subject.subject_id.clone(), (**subject).clone());
                 if subject.revoked_at.is_some() {
@@ -81,22 +82,26 @@ impl Revocations {
 
     /// Checks what must hold before the next command.
     fn check_settled(&mut self, position: u64) {
-        if self.grounds.is_empty() {
+        if self.stops.is_empty() {
             let voided = std::mem::take(&mut self.voided);
-            self.lost
-                .extend(voided.iter().map(|it| format!("the revocation of {it:?} has not returned by {position}")));
+            self.lost.extend(
+                voided.iter().map(|revoked| format!("the revocation of {revoked:?} has not returned by {position}")),
+            );
         }
         let is_revoked = |id: &SubjectId| self.subjects.get(id).is_some_and(|it| it.revoked_at.is_some());
-        let computers =
-            self.subjects.values().filter(|it| it.actor_kind == ActorKind::Human && !is_revoked(&it.subject_id));
-        let left_over = computers.filter(|it| it.person.as_ref().is_some_and(is_revoked));
-        self.uncovered
-            .extend(left_over.map(|it| format!("{} outlives its revoked person at {position}", it.subject_id)));
+        let computers = self
+            .subjects
+            .values()
+            .filter(|subject| subject.actor_kind == ActorKind::Human && !is_revoked(&subject.subject_id));
+        let left_over = computers.filter(|computer| computer.person.as_ref().is_some_and(is_revoked));
+        self.uncovered.extend(
+            left_over.map(|computer| format!("{} outlives its revoked person at {position}", computer.subject_id)),
+        );
     }
 
     fn check_proposer(&mut self, position: u64, intent: &Intent) {
         let proposer = &intent.proposer_subject_id;
-        let is_stopped = self.grounds.values().any(|it| it.contains(&RedScope::Subject(proposer.clone())));
+        let is_stopped = self.stops.values().any(|scopes| scopes.contains(&RedScope::Subject(proposer.clone())));
         if is_stopped && !matches!(intent.payload, ActionPayload::ResetFrozen(_)) {
             self.uncovered.push(format!("{proposer} is stopped, and has proposed the intent at {position}"));
         }
@@ -105,11 +110,13 @@ impl Revocations {
 
 fn revoked_in(payload: &ActionPayload) -> Option<Revoked> {
     match payload {
-        ActionPayload::SubjectChange(change) if let SubjectPayload::Revoke(it) = &**change => {
-            Some(Revoked::Subject(it.clone()))
+        ActionPayload::SubjectChange(change) if let SubjectPayload::Revoke(subject) = &**change => {
+            Some(Revoked::Subject(subject.clone()))
         }
-        ActionPayload::KeyChange(change) if let KeyPayload::Revoke(it) | KeyPayload::Rotate { old_id: it, .. } = &**change => {
-            Some(Revoked::Key(*it))
+        ActionPayload::KeyChange(change)
+            if let KeyPayload::Revoke(key) | KeyPayload::Rotate { old_id: key, .. } = &**change =>
+        {
+            Some(Revoked::Key(*key))
         }
         _ => None,
     }

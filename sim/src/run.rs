@@ -24,7 +24,7 @@ pub struct Report {
     /// Simulated time that passed.
     pub span: Duration,
     /// How often the invariants were checked.
-    pub steps: u64,
+    pub invariant_checks: u64,
     /// Operations that were carried out, if the scenario is a script.
     pub operations: usize,
     /// The trace of the run.
@@ -44,8 +44,14 @@ pub fn run(seed: Seed, scenario: &Scenario, options: &Options, trace: Trace) -> 
         if verdict.is_err() {
             world.log_states();
         }
-        world.stage.note(Who::World, last_event(&verdict));
-        Report { verdict, span: world.stage.begun.elapsed(), steps: world.steps, operations: world.operations, trace }
+        world.context.note(Who::World, last_event(&verdict));
+        Report {
+            verdict,
+            span: world.context.begun.elapsed(),
+            invariant_checks: world.invariant_checks,
+            operations: world.operations,
+            trace,
+        }
     })
 }
 
@@ -62,7 +68,7 @@ async fn run_to_end(world: &mut World, scenario: &Scenario, options: &Options) -
 
 /// Passes the longest journal of a running node through the code of `journal verify`.
 fn replay_journal(world: &World) -> Result<(), Failure> {
-    let running = world.seats().filter_map(|seat| seat.raft());
+    let running = world.machines().filter_map(|machine| machine.raft());
     let complete = running.filter(|raft| raft.metrics().leaves_missing == 0);
     let longest = complete.max_by_key(|raft| raft.applied_position().size);
     let raft = longest.ok_or_else(|| Failure::Unexpected("no running node has every leaf".to_owned()))?;

@@ -1,7 +1,7 @@
 //! The source of all random choices in a simulated run.
 //!
-//! Each user of randomness names its *purpose* with a string, and gets a separate stream that depends only on the seed
-//! and that string. So taking one more random number in one place does not change the numbers anywhere else.
+//! Each user of randomness gets a separate stream that depends only on the seed and on the string
+//! `purpose`. So taking one more random number in one place does not change the numbers anywhere else.
 
 use std::ops::RangeInclusive;
 

@@ -5,13 +5,10 @@
 //!   Seed ─▶ organism, network, plan
 //!            n1 10.0.0.1   n2 10.0.0.2   n3 10.0.0.3 …    all clients 10.0.1.1
 //!   a fault      ─▶ madsim: kill, restart, pause, clog      disks: kill, power_loss, rollback
-//!   run(span)    ─▶ simulated time passes, invariants::check at every step
+//!   run(span)    ─▶ simulated time passes, invariants::check twice a second
 //! ```
 //!
 //! The scenario decides what happens and when. This file carries it out, with the simulation library madsim.
-//!
-//! A *seat* is a node's machine: its disk and settings, which outlive its process. The *stage* has what all processes
-//! share, such as the trace and the record of events that the invariants read. A *step* is one check of all invariants.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
@@ -30,9 +27,9 @@ use crate::half_open::HalfOpen;
 use crate::history::DiskEvent;
 use crate::invariants::{self, Violation};
 use crate::narrow_links::NarrowLinks;
-use crate::organism::{Organism, SEATS, node_name};
+use crate::organism::{NODE_NUMBERS, Organism, node_name};
 use crate::parties::Parties;
-use crate::process::{Raft, Seat, Stage};
+use crate::process::{NodeMachine, Raft, RunContext};
 use crate::refs::Refs;
 use crate::replayed_messages::{self, SentMessages};
 use crate::scenarios::Scenario;
@@ -78,9 +75,9 @@ impl Failure {
     }
 }
 
-/// A node as the world controls it: its seat, and madsim's handle for its process.
+/// A node as the world controls it: its machine, and madsim's handle for its process.
 struct SimulatedNode {
-    seat: Arc<Seat>,
+    machine: Arc<NodeMachine>,
     handle: NodeHandle,
     is_up: bool,
     /// Whether the node has left the cluster, or is lost for good.
@@ -92,16 +89,16 @@ pub struct World {
     /// The source of all random choices.
     pub seed: Seed,
     /// What all processes of the run share.
-    pub stage: Stage,
-    /// A seat for every node that can ever exist in this world, including nodes that have not joined yet.
-    seats: Vec<Arc<Seat>>,
+    pub context: RunContext,
+    /// A machine for every node that can ever exist in this world, including nodes that have not joined yet.
+    machines: Vec<Arc<NodeMachine>>,
     /// The nodes that exist, in ascending order.
     simulated_nodes: Vec<SimulatedNode>,
     /// The machine of all clients.
     outside: NodeHandle,
     narrow_links: NarrowLinks,
     /// How often the invariants were checked.
-    pub steps: u64,
+    pub invariant_checks: u64,
     /// Operations of the script that were carried out. 0 if the scenario is not a script.
     pub operations: usize,
     /// Verifiers, sentinel, actuator and gate. Empty in a world without them.
@@ -114,9 +111,9 @@ impl World {
     pub fn new(seed: Seed, nodes: u64, scenario: &Scenario, trace: Trace, disk_bug: DiskBug) -> World {
         let organism = Organism::new(seed, nodes, scenario.persons(), scenario.first_level(), now_unix_ms());
         let organism = if scenario.is_on_one_server() { organism.on_one_server() } else { organism };
-        let stage = Stage {
+        let context = RunContext {
             organism: Arc::new(organism),
-            history: Arc::default(),
+            observed: Arc::default(),
             trace,
             states: Arc::default(),
             begun: Instant::now(),
@@ -125,17 +122,17 @@ impl World {
             refs: Refs::default(),
             half_open: HalfOpen::default(),
         };
-        watch_calls(stage.clone());
+        watch_calls(context.clone());
         let handle = Handle::current();
         let outside = handle.create_node().name("outside").ip([10, 0, 1, 1].into()).build();
         let mut world = World {
             seed,
-            seats: SEATS.map(|id| Arc::new(Seat::new(id, stage.clone(), disk_bug))).collect(),
-            stage,
+            machines: NODE_NUMBERS.map(|id| Arc::new(NodeMachine::new(id, context.clone(), disk_bug))).collect(),
+            context,
             simulated_nodes: Vec::new(),
             outside,
             narrow_links: NarrowLinks::install(),
-            steps: 0,
+            invariant_checks: 0,
             operations: 0,
             parties: OnceLock::new(),
         };
@@ -148,15 +145,15 @@ impl World {
 
     /// Adds a node with an empty disk and returns its number. The roster must contain the node already.
     pub fn add(&mut self) -> u64 {
-        let seat = Arc::clone(&self.seats[self.simulated_nodes.len()]);
-        let (id, node_seat) = (seat.id, Arc::clone(&seat));
+        let machine = Arc::clone(&self.machines[self.simulated_nodes.len()]);
+        let (id, node_machine) = (machine.id, Arc::clone(&machine));
         let handle = Handle::current()
             .create_node()
             .name(node_name(id))
             .ip(format!("10.0.0.{id}").parse().expect("an address"))
-            .init(move || Arc::clone(&node_seat).run_process())
+            .init(move || Arc::clone(&node_machine).run_process())
             .build();
-        self.simulated_nodes.push(SimulatedNode { seat, handle, is_up: true, is_retired: false });
+        self.simulated_nodes.push(SimulatedNode { machine, handle, is_up: true, is_retired: false });
         self.set_sync_time(id, HEALTHY_MS);
         id
     }
@@ -166,9 +163,9 @@ impl World {
         self.outside.spawn(party);
     }
 
-    /// The seat of a node.
-    pub fn seat(&self, node: u64) -> &Arc<Seat> {
-        &self.simulated_node(node).seat
+    /// The machine of a node.
+    pub fn machine(&self, node: u64) -> &Arc<NodeMachine> {
+        &self.simulated_node(node).machine
     }
 
     /// The numbers of all nodes that exist or existed.
@@ -186,17 +183,17 @@ impl World {
         self.simulated_nodes.iter().map(|it| it.handle.id()).collect()
     }
 
-    /// All seats in ascending order, used or not.
-    pub fn seats(&self) -> impl Iterator<Item = &Arc<Seat>> {
-        self.seats.iter()
+    /// All machines in ascending order, used or not.
+    pub fn machines(&self) -> impl Iterator<Item = &Arc<NodeMachine>> {
+        self.machines.iter()
     }
 
     /// The node that claims to lead in the highest term.
     pub fn leader(&self) -> Option<(u64, Raft)> {
-        leader_of(self.seats())
+        leader_of(self.machines())
     }
 
-    /// Lets time pass and checks the invariants at every step.
+    /// Lets time pass and checks the invariants meanwhile.
     pub async fn run(&mut self, span: Duration) -> Result<(), Failure> {
         let begun = Monotonic::now();
         while begun.elapsed() < span {
@@ -206,7 +203,7 @@ impl World {
         Ok(())
     }
 
-    /// Waits until `met` returns a value. Tests `met` every 10 ms and checks the invariants at every step.
+    /// Waits until `met` returns a value. Tests `met` every 10 ms and checks the invariants meanwhile.
     ///
     /// # Errors
     /// The first violation, or [`Failure::Stuck`].
@@ -238,24 +235,24 @@ impl World {
 
     /// Checks every invariant.
     pub fn check_invariants(&mut self) -> Result<(), Failure> {
-        self.steps += 1;
+        self.invariant_checks += 1;
         self.reap_exited();
-        let mut history = self.stage.history();
-        history.checked_us = self.stage.now_us();
-        Ok(invariants::check(&history)?)
+        let mut observed = self.context.observed();
+        observed.checked_us = self.context.now_us();
+        Ok(invariants::check(&observed)?)
     }
 
     /// Writes the state of every process into the trace.
     pub fn log_states(&self) {
         for simulated_node in &self.simulated_nodes {
-            let seat = &simulated_node.seat;
-            let state = match (seat.raft(), seat.exit()) {
+            let machine = &simulated_node.machine;
+            let state = match (machine.raft(), machine.exit()) {
                 (Some(raft), _) => describe_node(&raft),
                 (None, Some(reason)) => format!("has exited: {reason}"),
                 (None, None) if simulated_node.is_up => "is starting".to_owned(),
                 (None, None) => "is down".to_owned(),
             };
-            self.stage.note(Who::Node(seat.id), state);
+            self.context.note(Who::Node(machine.id), state);
         }
         if let Some(parties) = self.parties.get() {
             parties.log_states();
@@ -264,15 +261,15 @@ impl World {
 
     /// Records that the faults have ended. Invariants about liveness count their deadlines from this moment.
     pub fn mark_faults_ended(&self) {
-        self.stage.history().faults_ended_us = Some(self.stage.now_us());
+        self.context.observed().faults_ended_us = Some(self.context.now_us());
     }
 
     /// Carries out a fault. A fault that is impossible at this moment does nothing.
     pub fn apply_fault(&mut self, fault: Fault) {
-        self.stage.note(Who::World, fault);
+        self.context.note(Who::World, fault);
         match fault {
             Fault::Kill(node) => self.kill(node),
-            Fault::PowerLoss(node, keep) => self.power_loss(&[node], keep),
+            Fault::PowerLoss { node, keep } => self.power_loss(&[node], keep),
             Fault::PowerLossEverywhere(keep) => {
                 let all: Vec<u64> = self.nodes().collect();
                 self.power_loss(&all, keep);
@@ -287,14 +284,14 @@ impl World {
             Fault::OneWay(from, to) => self.clog(from, to),
             Fault::HalfOpen(from, to) => {
                 let (from, to) = (Who::Node(from), Who::Node(to));
-                self.stage.half_open.begin(from, to);
-                self.stage.note(to, What::deaf(from));
+                self.context.half_open.begin(from, to);
+                self.context.note(to, What::deaf(from));
             }
             Fault::Narrow(node) => self.narrow_links.begin(node),
             Fault::Heal => self.heal(),
             Fault::Pause(node) if self.simulated_node(node).is_up => {
                 Handle::current().pause(self.simulated_node(node).handle.id());
-                self.stage.note(Who::Node(node), What::Paused);
+                self.context.note(Who::Node(node), What::Paused);
             }
             Fault::Pause(_) => {}
             Fault::ResumeAll => {
@@ -302,22 +299,22 @@ impl World {
                     Handle::current().resume(simulated_node.handle.id());
                 }
             }
-            Fault::SlowDisk(node, ms) => self.set_sync_time(node, ms),
-            Fault::FailedSync(node) => self.seat(node).disk().fail_syncs(1),
+            Fault::SlowDisk { node, ms } => self.set_sync_time(node, ms),
+            Fault::FailedSync(node) => self.machine(node).disk().fail_syncs(1),
             Fault::FullDisk(node, free_bytes) => {
-                let disk = self.seat(node).disk();
+                let disk = self.machine(node).disk();
                 disk.set_budget(Some(disk.used() + free_bytes));
             }
             Fault::FreeDisks => {
                 for node in self.nodes() {
-                    self.seat(node).disk().set_budget(None);
+                    self.machine(node).disk().set_budget(None);
                 }
             }
-            Fault::Clock(node, ahead_ms, percent) => {
+            Fault::Clock { node, ahead_ms, percent } => {
                 set_clock(self.simulated_node(node).handle.id(), ahead_ms, percent);
             }
             Fault::SlowNetwork(ms) => self.set_latency(ms),
-            Fault::Replay(node, ago) => self.spawn(replayed_messages::deliver_again(self.stage.clone(), node, ago)),
+            Fault::Replay(node, ago) => self.spawn(replayed_messages::deliver_again(self.context.clone(), node, ago)),
             Fault::Loss(percent) => {
                 let rate = f64::from(percent.min(100)) / 100.0;
                 NetSim::current().update_config(|config| config.packet_loss_rate = rate);
@@ -328,37 +325,37 @@ impl World {
     /// Kills a node with SIGKILL.
     fn kill(&mut self, node: u64) {
         self.take_down(node);
-        self.seat(node).disk().kill();
+        self.machine(node).disk().kill();
     }
 
     /// Cuts the power of these nodes at the same moment. On each disk, the oldest `keep` unsynced writes survive.
     fn power_loss(&mut self, nodes: &[u64], keep: usize) {
         for node in nodes {
             self.take_down(*node);
-            let lost = self.seat(*node).disk().power_loss(keep);
-            self.stage.note(Who::Node(*node), format_args!("lost {lost} unsynced writes"));
+            let lost = self.machine(*node).disk().power_loss(keep);
+            self.context.note(Who::Node(*node), format_args!("lost {lost} unsynced writes"));
         }
     }
 
     /// Cuts a node's power and damages what it was writing. Returns whether it was writing anything.
     pub fn damage(&mut self, node: u64) -> bool {
         self.take_down(node);
-        let damaged = self.seat(node).disk().damage();
+        let damaged = self.machine(node).disk().damage();
         let word = if damaged { "damaged" } else { "intact" };
         let what = format_args!("power loss: its log is {word}");
-        self.stage.note(Who::Node(node), what);
+        self.context.note(Who::Node(node), what);
         damaged
     }
 
     /// Ends the node's process in any state and drops its handles.
     fn take_down(&mut self, node: u64) {
         if self.simulated_node(node).is_up {
-            self.stage.note(Who::Node(node), What::Killed);
+            self.context.note(Who::Node(node), What::Killed);
         }
         let simulated_node = self.simulated_node_mut(node);
         simulated_node.is_up = false;
         Handle::current().kill(simulated_node.handle.id());
-        simulated_node.seat.forget_process();
+        simulated_node.machine.forget_process();
     }
 
     /// Starts a node that is down, whether a fault or an error ended it.
@@ -369,15 +366,15 @@ impl World {
             return;
         }
         simulated_node.is_up = true;
-        simulated_node.seat.forget_process();
-        simulated_node.seat.disk().kill();
+        simulated_node.machine.forget_process();
+        simulated_node.machine.disk().kill();
         Handle::current().restart(simulated_node.handle.id());
     }
 
     /// Closes the sockets of processes that exited by themselves, as an operating system would.
     fn reap_exited(&mut self) {
         for simulated_node in &mut self.simulated_nodes {
-            if simulated_node.is_up && simulated_node.seat.exit().is_some() {
+            if simulated_node.is_up && simulated_node.machine.exit().is_some() {
                 simulated_node.is_up = false;
                 Handle::current().kill(simulated_node.handle.id());
             }
@@ -387,11 +384,11 @@ impl World {
     /// Stops a node and replaces its disk, either with an older image of the same disk or with a new disk.
     pub fn replace_disk(&mut self, node: u64, disk: SimDisk) {
         self.take_down(node);
-        self.stage.note(Who::Node(node), "its disk is replaced");
-        self.seat(node).replace_disk(disk, false);
-        let mut history = self.stage.history();
-        history.disks.entry(node).or_default().push(DiskEvent::Replaced);
-        drop(history);
+        self.context.note(Who::Node(node), "its disk is replaced");
+        self.machine(node).replace_disk(disk, false);
+        let mut observed = self.context.observed();
+        observed.disks.entry(node).or_default().push(DiskEvent::Replaced);
+        drop(observed);
         self.set_sync_time(node, HEALTHY_MS);
     }
 
@@ -401,18 +398,18 @@ impl World {
         self.take_down(node);
         let what = if is_outdated { "old" } else { "restored" };
         let what = format_args!("gets its {what} store");
-        self.stage.note(Who::Node(node), what);
-        self.seat(node).replace_disk(store, is_outdated);
+        self.context.note(Who::Node(node), what);
+        self.machine(node).replace_disk(store, is_outdated);
         self.set_sync_time(node, HEALTHY_MS);
     }
 
     /// Starts a node on its present disk. If the disk has lost data, the node rejoins as a learner.
     pub fn allow_rejoin(&mut self, node: u64) {
-        self.stage.note(Who::Node(node), "may rejoin as a learner");
-        self.seat(node).allow_rejoin();
-        let mut history = self.stage.history();
-        history.disks.entry(node).or_default().push(DiskEvent::MayRejoin);
-        drop(history);
+        self.context.note(Who::Node(node), "may rejoin as a learner");
+        self.machine(node).allow_rejoin();
+        let mut observed = self.context.observed();
+        observed.disks.entry(node).or_default().push(DiskEvent::MayRejoin);
+        drop(observed);
         self.start(node);
     }
 
@@ -424,21 +421,21 @@ impl World {
 
     /// Sets how long a node's fsyncs take: from 1 ms up to `max_ms`.
     fn set_sync_time(&self, node: u64, max_ms: u64) {
-        let mut rng = self.seed.rng(&format!("disk {node} {}", self.stage.now_us()));
+        let mut rng = self.seed.rng(&format!("disk {node} {}", self.context.now_us()));
         let delay = move || Duration::from_micros(rng.between(1_000, (max_ms + 1) * 1_000));
-        self.seat(node).disk().set_sync_delay(Box::new(delay));
+        self.machine(node).disk().set_sync_delay(Box::new(delay));
     }
 
     /// Drops all messages from one node to another.
     fn clog(&self, from: u64, to: u64) {
-        self.stage.note(Who::Node(to), What::deaf(Who::Node(from)));
+        self.context.note(Who::Node(to), What::deaf(Who::Node(from)));
         let (from, to) = (self.simulated_node(from).handle.id(), self.simulated_node(to).handle.id());
         NetSim::current().clog_link(from, to);
     }
 
     /// Repairs all links between nodes.
     fn heal(&self) {
-        self.stage.half_open.end_between_nodes();
+        self.context.half_open.end_between_nodes();
         self.narrow_links.end();
         for from in self.nodes() {
             for to in self.nodes().filter(|to| *to != from) {
@@ -466,9 +463,9 @@ impl World {
         self.apply_fault(Fault::Loss(0));
         self.apply_fault(Fault::FreeDisks);
         for node in self.nodes() {
-            self.apply_fault(Fault::SlowDisk(node, HEALTHY_MS));
-            self.apply_fault(Fault::Clock(node, 0, 100));
-            self.seat(node).disk().fail_syncs(0);
+            self.apply_fault(Fault::SlowDisk { node, ms: HEALTHY_MS });
+            self.apply_fault(Fault::Clock { node, ahead_ms: 0, percent: 100 });
+            self.machine(node).disk().fail_syncs(0);
         }
         self.members().into_iter().for_each(|node| self.start(node));
     }
@@ -483,10 +480,10 @@ impl World {
 }
 
 /// Writes every call that reaches a process into the trace, and drops calls over half-open connections.
-fn watch_calls(stage: Stage) {
+fn watch_calls(context: RunContext) {
     transport::watch(move |arrival| {
         let Arrival { caller, callee, method, sent } = arrival;
-        if stage.half_open.loses(&caller.name, &callee.name) {
+        if context.half_open.loses(&caller.name, &callee.name) {
             return DeliveryOutcome::Lost;
         }
         // `sent` is `None` for a message within a stream. The trace has one line for the stream, and none for these.
@@ -495,7 +492,7 @@ fn watch_calls(stage: Stage) {
         };
         let after_us = u64::try_from(sent.elapsed().as_micros()).unwrap_or(u64::MAX);
         let hears = What::Hears { call: Word(method.to_owned()), from: Word(caller.name.clone()), after_us };
-        stage.trace.add(stage.now_us(), &callee.name, hears);
+        context.trace.add(context.now_us(), &callee.name, hears);
         DeliveryOutcome::Arrives
     });
 }
@@ -511,8 +508,8 @@ fn describe_node(raft: &Raft) -> String {
 }
 
 /// Returns the number and the handle of the node that claims to lead in the highest term.
-pub fn leader_of<'a>(seats: impl Iterator<Item = &'a Arc<Seat>>) -> Option<(u64, Raft)> {
-    let running = seats.filter_map(|seat| seat.raft().map(|raft| (seat.id, raft)));
+pub fn leader_of<'a>(machines: impl Iterator<Item = &'a Arc<NodeMachine>>) -> Option<(u64, Raft)> {
+    let running = machines.filter_map(|machine| machine.raft().map(|raft| (machine.id, raft)));
     running.filter(|(_, raft)| raft.leads()).max_by_key(|(_, raft)| raft.metrics().term)
 }
 

@@ -25,7 +25,7 @@ use crate::liveness::all_leaves;
 use crate::organism::node_name;
 use crate::parties::verifier_address;
 use crate::party_faults::Party;
-use crate::process::{Raft, Stage, credentials};
+use crate::process::{Raft, RunContext, credentials};
 use crate::trace::Who;
 
 /// The leaf that is replaced: the first after the genesis.
@@ -46,28 +46,28 @@ pub struct Fork {
 impl Fork {
     /// Copies the leaves under the leader's last signed head, replaces one of them, and signs the result with the keys
     /// of `signers`. `None` if the leader has signed no head yet.
-    pub fn of(stage: &Stage, raft: &Raft, signers: &BTreeSet<u64>) -> Option<Fork> {
+    pub fn of(context: &RunContext, raft: &Raft, signers: &BTreeSet<u64>) -> Option<Fork> {
         let head = raft.cosigner().recent(u64::MAX).pop()?;
         let mut leaves = all_leaves(raft).ok()?;
         leaves.truncate(usize::try_from(head.size).ok()?);
         let genesis = leaves.first()?.clone();
         *leaves.get_mut(REPLACED_LEAF)? = genesis;
-        Fork::signed(stage, raft, leaves, head.time_ms, signers)
+        Fork::signed(context, raft, leaves, head.time_ms, signers)
     }
 
     /// Continues the leader's own history by one leaf, and signs the result with the keys of `signers`. The first
     /// consistency proof for a witness begins after `begin` leaves.
-    pub fn continuing(stage: &Stage, raft: &Raft, signers: &BTreeSet<u64>, begin: u64) -> Option<Fork> {
+    pub fn continuing(context: &RunContext, raft: &Raft, signers: &BTreeSet<u64>, begin: u64) -> Option<Fork> {
         let head = raft.cosigner().recent(u64::MAX).pop()?;
         let mut leaves = all_leaves(raft).ok()?;
         let genesis = leaves.first()?.clone();
         leaves.push(genesis);
-        let fork = Fork::signed(stage, raft, leaves, head.time_ms, signers)?;
+        let fork = Fork::signed(context, raft, leaves, head.time_ms, signers)?;
         Some(Fork { begin, ..fork })
     }
 
     fn signed(
-        stage: &Stage,
+        context: &RunContext,
         raft: &Raft,
         leaves: Vec<Vec<u8>>,
         state_time_ms: u64,
@@ -75,7 +75,7 @@ impl Fork {
     ) -> Option<Fork> {
         let frontier = Tree::of(&leaves).frontier;
         let head = TreeHead { size: frontier.size(), root: frontier.root(), state_time_ms };
-        let note = signed(stage, raft, &head, signers)?;
+        let note = signed(context, raft, &head, signers)?;
         let begin = 0;
         Some(Fork { leaves, note, begin })
     }
@@ -91,8 +91,8 @@ impl Fork {
 
     /// Shows the head to a witness in the name of a node, with a consistency proof from the head that the
     /// witness knows. Returns whether the witness cosigned it. `None` without an answer.
-    pub async fn show(self, stage: Stage, node: u64, to: Party) -> Option<bool> {
-        let mut witness = witness(&stage, node, to);
+    pub async fn show(self, context: RunContext, node: u64, to: Party) -> Option<bool> {
+        let mut witness = witness(&context, node, to);
         let mut from = self.begin;
         loop {
             let answer = witness.witness(self.request(from)?).await;
@@ -105,7 +105,7 @@ impl Fork {
                 answer => {
                     let is_cosigned = matches!(answer, Answer::Cosignature(_));
                     let what = format_args!("another history from leaf {from} on: {answer:?}");
-                    stage.note(Who::Party(to), what);
+                    context.note(Who::Party(to), what);
                     return Some(is_cosigned);
                 }
             }
@@ -124,8 +124,8 @@ impl Fork {
 }
 
 /// A client for the verifier `to`, with the credentials of `node`.
-fn witness(stage: &Stage, node: u64, to: Party) -> Verifier {
-    let organism = &stage.organism;
+fn witness(context: &RunContext, node: u64, to: Party) -> Verifier {
+    let organism = &context.organism;
     let peer = PeerIdentity::new(organism.id(), Role::Verifier, to);
     let connection = Dialer::new(credentials(organism, Role::Node, &node_name(node)))
         .channel(&verifier_address(to), &peer.expect("the name is valid"))

@@ -9,13 +9,13 @@ use redlatch_raft::config::Membership;
 use redlatch_raft::entry::{KIND_MEMBERSHIP, encode_membership};
 
 use super::{leaders_vote, log_id};
-use crate::process::{Raft, Stage};
+use crate::process::{Raft, RunContext};
 use crate::replayed_messages;
 use crate::trace::Who;
 
 /// Sends a forged membership to a node in the leader's name, right after the last applied entry. Returns
 /// whether the node accepted it. `None` if the entry could not be built or no answer came.
-pub async fn send(stage: Stage, raft: Raft, to: u64, voters: BTreeSet<u64>) -> Option<bool> {
+pub async fn send(context: RunContext, raft: Raft, to: u64, voters: BTreeSet<u64>) -> Option<bool> {
     let leader = raft.node_id().0;
     let last = log_id(raft.applied_position().entry?);
     let vote = leaders_vote(&raft);
@@ -32,15 +32,15 @@ pub async fn send(stage: Stage, raft: Raft, to: u64, voters: BTreeSet<u64>) -> O
         entries: vec![entry],
         rows: Vec::new(),
     };
-    let client = replayed_messages::client(&stage, leader, to);
+    let client = replayed_messages::client(&context, leader, to);
     let answer = replayed_messages::send_append(client, append).await?;
     let is_accepted = match answer.result? {
         AppendResult::Success(_) => true,
-        AppendResult::Partial(it) => it.matching.is_some_and(|it| it.index > last.index),
+        AppendResult::Partial(partial) => partial.matching.is_some_and(|it| it.index > last.index),
         AppendResult::Conflict(_) | AppendResult::HigherVote(_) => false,
     };
     let result = if is_accepted { "accepted" } else { "rejected" };
     let what = format_args!("a membership of {voters:?} is {result}");
-    stage.note(Who::Node(to), what);
+    context.note(Who::Node(to), what);
     Some(is_accepted)
 }

@@ -17,20 +17,20 @@ use redlatch_types::tree::{Frontier, NodeIndex, inclusion_proof};
 use redlatch_types::{Digest, merkle};
 
 use crate::organism::node_name;
-use crate::process::{Raft, Stage};
+use crate::process::{Raft, RunContext};
 
 /// Signs a head with the log key of the first signer, and cosigns it with the keys of all signers. `None` if there are
 /// no signers.
-fn signed(stage: &Stage, raft: &Raft, head: &TreeHead, signers: &BTreeSet<u64>) -> Option<Note> {
+fn signed(context: &RunContext, raft: &Raft, head: &TreeHead, signers: &BTreeSet<u64>) -> Option<Note> {
     let origin = raft.cosigner().origin();
     let text = Checkpoint { origin, size: head.size, root: head.root };
     let text = text.to_string();
     let time_s = head.state_time_ms / 1_000;
-    let first_signer_keys = stage.organism.node_keys(*signers.first()?);
+    let first_signer_keys = context.organism.node_keys(*signers.first()?);
     let by_log = SignatureLine::by_log(origin.log_name(), &first_signer_keys.log, &text);
     let mut note = Note::new(text.clone(), by_log).ok()?;
     for node in signers {
-        let keys = stage.organism.node_keys(*node);
+        let keys = context.organism.node_keys(*node);
         let name = origin.cosigner_name(&node_name(*node)).ok()?;
         let line = SignatureLine::by_cosigner(name, &keys.cosigner, &text, time_s);
         note.add(line.ok()?).ok()?;

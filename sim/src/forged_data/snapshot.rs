@@ -18,7 +18,7 @@ use redlatch_types::command::RawCommand;
 
 use super::{Tree, leaders_vote, log_id, signed};
 use crate::liveness::all_leaves;
-use crate::process::{Raft, Stage};
+use crate::process::{Raft, RunContext};
 use crate::replayed_messages;
 use crate::trace::Who;
 
@@ -42,23 +42,23 @@ impl Wrong {
 
 /// Sends a forged snapshot to a node in the leader's name. Returns whether the node accepted it. `None` if
 /// the snapshot could not be built.
-pub async fn send(stage: Stage, raft: Raft, to: u64, wrong: Wrong) -> Option<bool> {
+pub async fn send(context: RunContext, raft: Raft, to: u64, wrong: Wrong) -> Option<bool> {
     let leader = raft.node_id().0;
-    let parts = parts(&stage, &raft, wrong)?;
-    let mut client = replayed_messages::client(&stage, leader, to);
+    let parts = parts(&context, &raft, wrong)?;
+    let mut client = replayed_messages::client(&context, leader, to);
     let answer = client.snapshot(futures::stream::iter(parts)).await;
     let outcome = answer.as_ref().map_or_else(|it| it.message(), |_| "accepted");
     let what = format_args!("a snapshot with wrong {wrong:?}: {outcome}");
-    stage.note(Who::Node(to), what);
+    context.note(Who::Node(to), what);
     Some(answer.is_ok())
 }
 
 /// Builds the messages of a forged snapshot: a header, the data in chunks, and an end mark.
-fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPart>> {
+fn parts(context: &RunContext, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPart>> {
     let leader = raft.node_id().0;
     let mut state = raft.read(State::clone);
     let only_leader = BTreeSet::from([leader]);
-    let mut signers: BTreeSet<u64> = stage.organism.nodes().collect();
+    let mut signers: BTreeSet<u64> = context.organism.nodes().collect();
     let mut members = signers.clone();
     if wrong == Wrong::Signers {
         state.authority.latches.clear();
@@ -75,7 +75,7 @@ fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPar
         size: head.size,
         root: head.root,
         time_ms: head.state_time_ms,
-        note: signed(stage, raft, &head, &signers)?,
+        note: signed(context, raft, &head, &signers)?,
     };
     // These forgeries come after the signing, so that the snapshot contradicts its own signed journal.
     match wrong {

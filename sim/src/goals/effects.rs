@@ -48,8 +48,8 @@ pub(super) fn routine(organism: &Organism, state: &Authority, governance: &Gover
     }
     let clause = organism.routine_clause();
     if !governance.constitution.policy_clauses().any(|it| *it == clause) {
-        return NextStep::Change(terms::amend_constitution(governance, |it| {
-            it.policy.push(redlatch_types::records::PolicyEntry::Clause(clause));
+        return NextStep::Change(terms::amend_constitution(governance, |constitution| {
+            constitution.policy.push(redlatch_types::records::PolicyEntry::Clause(clause));
         }));
     }
     NextStep::Change(ActionPayload::Land(LandPayload { resource, old, new }))

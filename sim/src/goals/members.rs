@@ -6,7 +6,7 @@ use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, ClientIdentity, EnrolledKey, KeyPayload, RosterNode, RosterVerifier, NodeSeat,
+    ActionPayload, ActorKind, ClientIdentity, EnrolledKey, KeyPayload, NodeSeat, RosterNode, RosterVerifier,
     SubjectPayload, Text, TlsAdmission,
 };
 use redlatch_types::{Bytes, Digest, PublicKey, SubjectId};
@@ -20,9 +20,9 @@ pub(super) fn helper(organism: &Organism, governance: &Governance, number: u64) 
     let [first, second] = [1, 2].map(|key| client(organism, number, key));
     let change = match governance.subjects.get(&first.subject_id) {
         None => SubjectPayload::Enrol(first),
-        Some(it) if it.revoked_at.is_some() => return NextStep::Done,
-        Some(it) if it.public_key == first.public_key => SubjectPayload::Rotate(second),
-        Some(it) => SubjectPayload::Revoke(it.subject_id.clone()),
+        Some(enrolled) if enrolled.revoked_at.is_some() => return NextStep::Done,
+        Some(enrolled) if enrolled.public_key == first.public_key => SubjectPayload::Rotate(second),
+        Some(enrolled) => SubjectPayload::Revoke(enrolled.subject_id.clone()),
     };
     NextStep::Change(ActionPayload::SubjectChange(Box::new(change)))
 }
@@ -37,7 +37,7 @@ pub(super) fn leaver(organism: &Organism, governance: &Governance, number: u64) 
     });
     let change = match governance.subjects.get(&person.subject_id) {
         None => SubjectPayload::Enrol(person),
-        Some(it) if it.revoked_at.is_some() => return NextStep::Done,
+        Some(enrolled) if enrolled.revoked_at.is_some() => return NextStep::Done,
         Some(_) if governance.subjects.contains_key(&laptop.subject_id) => SubjectPayload::Revoke(person.subject_id),
         Some(_) => SubjectPayload::Enrol(ClientIdentity { person: Some(person.subject_id), ..laptop }),
     };
@@ -129,7 +129,7 @@ pub(super) fn verifiers(organism: &Organism, state: &Authority, governance: &Gov
         let confirmations = is_key_missing.then(|| organism.next_key(state)).flatten();
         return confirmations.map_or(NextStep::Done, |it| NextStep::Key(Box::new(it)));
     }
-    let with_policy = |it: &RosterVerifier| RosterVerifier { policy_digest, ..it.clone() };
+    let with_policy = |verifier: &RosterVerifier| RosterVerifier { policy_digest, ..verifier.clone() };
     NextStep::Change(ActionPayload::VerifierSetChange(seats.iter().map(with_policy).collect()))
 }
 

@@ -1,4 +1,4 @@
-//! Goals that people have for the organism. They are drawn from the seed, written into the script and pursued
+//! Goals that people have for the organism. They are generated from the seed, written into the script and pursued
 //! by the workload.
 //!
 //! ```text
@@ -39,7 +39,7 @@ pub enum Goal {
     Demote(u64),
     /// This agent has no grant.
     Revoke(u64),
-    /// This agent's key is revoked for ever. No script draws this goal, because every agent lands a change at the
+    /// This agent's key is revoked for ever. No script generates this goal, because every agent lands a change at the
     /// end of a script.
     Dismiss(u64),
     /// This helper was enrolled, got another key and left.
@@ -132,12 +132,12 @@ pub fn require_approvals(state: &Authority, number: u64) -> NextStep {
     if governance.constitution.human_approvals_required == number {
         return NextStep::Done;
     }
-    NextStep::Change(terms::amend_constitution(governance, |it| {
-        it.human_approvals_required = number;
+    NextStep::Change(terms::amend_constitution(governance, |constitution| {
+        constitution.human_approvals_required = number;
     }))
 }
 
-/// Draws the details of one kind of goal.
+/// Generates the details of one kind of goal.
 type Make = fn(&mut Rng) -> Goal;
 
 /// Weights of the random mix. A reset is most frequent, because everything else waits for it.
@@ -156,8 +156,8 @@ const WEIGHTS: [(u64, Make); 9] = [
     (2, |rng| Goal::Verifiers(rng.below(100))),
 ];
 
-/// Draws the next goal.
-pub fn draw(rng: &mut Rng) -> Goal {
+/// Generates the next goal.
+pub fn generate(rng: &mut Rng) -> Goal {
     let total = WEIGHTS.iter().map(|(weight, _)| weight).sum();
     let mut roll = rng.below(total);
     for (weight, make) in WEIGHTS {
@@ -173,7 +173,7 @@ fn agent(rng: &mut Rng) -> u64 {
     rng.between(1, AGENTS + 1)
 }
 
-/// The next step towards ending all stops: wait until every stop is complete, then propose one reset of all grounds.
+/// The next step towards ending all stops: wait until every stop is complete, then propose one reset of all stops.
 /// `None` if nothing is stopped. A reset gives the stopped subjects only the lowest tier, so they must be promoted
 /// afterwards.
 pub(crate) fn reset(state: &Authority) -> Option<NextStep> {
@@ -191,9 +191,9 @@ pub(crate) fn reset(state: &Authority) -> Option<NextStep> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::event::{StopInForce, StopCause};
+    use redlatch_types::event::{StopCause, StopInForce};
     use redlatch_types::records::RedScope;
-    use redlatch_types::{StopNumber, LatchNumber};
+    use redlatch_types::{LatchNumber, StopNumber};
 
     use super::*;
 
@@ -202,12 +202,12 @@ mod tests {
         let mut state = Authority::default();
         assert_eq!(reset(&state), None);
         for number in [2, 5] {
-            let ground = StopInForce {
+            let stop = StopInForce {
                 number: StopNumber(number),
                 scopes: vec![RedScope::Everything],
                 cause: StopCause::Latch(LatchNumber(number)),
             };
-            state.stops.insert(ground.number, ground);
+            state.stops.insert(stop.number, stop);
         }
         let Some(NextStep::Change(ActionPayload::ResetFrozen(reset))) = reset(&state) else {
             panic!("no reset of {:?}", state.stops);

@@ -18,8 +18,8 @@ pub(super) fn mode(governance: &Governance, mode: Mode) -> NextStep {
         return NextStep::Done;
     }
     if !governance.constitution.allowed_autonomy_modes.contains(&mode) {
-        return NextStep::Change(amend_constitution(governance, |it| {
-            it.allowed_autonomy_modes.push(mode);
+        return NextStep::Change(amend_constitution(governance, |constitution| {
+            constitution.allowed_autonomy_modes.push(mode);
         }));
     }
     NextStep::Change(ActionPayload::ModeActivate(ModePayload {
@@ -41,19 +41,21 @@ pub(crate) fn amend_constitution(governance: &Governance, change: impl FnOnce(&m
 /// The next step towards demoting an agent to tier A1, at which it may only propose.
 pub(super) fn demotion(governance: &Governance, agent: u64) -> NextStep {
     let grant_above_a1 = find_grant(governance, &agent_name(agent)).filter(|it| it.max_tier > Tier::A1);
-    grant_above_a1.map_or(NextStep::Done, |it| change_grant(GrantPayload::Demote { grant_id: it.id(), tier: Tier::A1 }))
+    grant_above_a1
+        .map_or(NextStep::Done, |grant| change_grant(GrantPayload::Demote { grant_id: grant.id(), tier: Tier::A1 }))
 }
 
 /// The next step towards revoking an agent's grant.
 pub(super) fn revocation(governance: &Governance, agent: u64) -> NextStep {
-    find_grant(governance, &agent_name(agent)).map_or(NextStep::Done, |it| change_grant(GrantPayload::Revoke(it.id())))
+    find_grant(governance, &agent_name(agent))
+        .map_or(NextStep::Done, |grant| change_grant(GrantPayload::Revoke(grant.id())))
 }
 
 /// The next step towards letting every agent land changes that had a grant in the genesis. Agents with a revoked key
 /// are skipped. Each promotion raises a grant by one tier. An agent without a grant gets a new one, at tier A1.
 pub(super) fn promotions(organism: &Organism, governance: &Governance) -> NextStep {
     let grants = organism.genesis.grants.iter();
-    for genesis_grant in grants.filter(|it| governance.enrolled(&it.subject_id).is_some()) {
+    for genesis_grant in grants.filter(|grant| governance.enrolled(&grant.subject_id).is_some()) {
         let grant = match find_grant(governance, genesis_grant.subject_id.as_str()) {
             Some(grant) if grant.max_tier >= LANDS => continue,
             Some(grant) => promote(grant, next_tier(grant.max_tier), Some(grant)),

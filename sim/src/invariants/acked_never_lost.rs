@@ -4,7 +4,7 @@
 //! named a position, the leaf must be there.
 
 use super::Invariant;
-use crate::history::{Fact, History, Step};
+use crate::history::{Fact, RunObservations, Step};
 use crate::oracle::{Acknowledged, Promised};
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -14,15 +14,15 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    if history.settled.is_empty() {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    if observed.final_journals.is_empty() {
         return Ok(());
     }
-    for promise in &history.promises.acknowledged {
+    for promise in &observed.promises.acknowledged {
         let position =
-            find_promised_leaf(history, promise).ok_or_else(|| format!("{:?} is in no journal", promise.what))?;
-        let leaf = history.leaves.get(&position).and_then(|shown| shown.keys().next());
-        let node_without_leaf = history.settled.iter().find(|(_, settled)| {
+            find_promised_leaf(observed, promise).ok_or_else(|| format!("{:?} is in no journal", promise.what))?;
+        let leaf = observed.leaves.get(&position).and_then(|shown| shown.keys().next());
+        let node_without_leaf = observed.final_journals.iter().find(|(_, settled)| {
             let at = usize::try_from(position).unwrap_or(usize::MAX);
             settled.leaves.get(at) != leaf
         });
@@ -35,7 +35,7 @@ fn check(history: &History) -> Result<(), String> {
 
 /// The position of the leaf that records an acknowledged command. `None` if there is no such leaf, or if it is not at
 /// the position that the answer named.
-fn find_promised_leaf(history: &History, promise: &Acknowledged) -> Option<u64> {
+fn find_promised_leaf(observed: &RunObservations, promise: &Acknowledged) -> Option<u64> {
     let fulfils_promise = |fact: &Fact| match (&promise.what, fact) {
         (Promised::Frozen(key, digest), Fact::Frozen { event, intent, .. })
         | (Promised::Withdrawn(key, digest), Fact::Withdrawn { event, intent }) => (key, digest) == (event, intent),
@@ -46,8 +46,8 @@ fn find_promised_leaf(history: &History, promise: &Acknowledged) -> Option<u64> 
         _ => false,
     };
     match promise.position {
-        Some(position) => history.facts.get(&position).is_some_and(fulfils_promise).then_some(position),
-        None => history.facts.iter().find(|(_, fact)| fulfils_promise(fact)).map(|(position, _)| *position),
+        Some(position) => observed.facts.get(&position).is_some_and(fulfils_promise).then_some(position),
+        None => observed.facts.iter().find(|(_, fact)| fulfils_promise(fact)).map(|(position, _)| *position),
     }
 }
 
@@ -56,38 +56,38 @@ mod tests {
     use redlatch_types::{Digest, EventId, IntentDigest};
 
     use super::*;
-    use crate::history::Settled;
+    use crate::history::FinalJournal;
 
-    fn history(position: Option<u64>) -> History {
+    fn observed(position: Option<u64>) -> RunObservations {
         let (event, intent) = (EventId(Digest::of(b"e")), IntentDigest(Digest::of(b"i")));
-        let mut history = History::default();
-        history.promises.acknowledge(1, Promised::Frozen(event, intent), position);
+        let mut observed = RunObservations::default();
+        observed.promises.acknowledge(1, Promised::Frozen(event, intent), position);
         let frozen = Fact::Frozen { event, intent, scopes: Default::default() };
-        history.facts.insert(1, frozen);
+        observed.facts.insert(1, frozen);
         let leaves = vec![Digest::of(b"0"), Digest::of(b"1")];
         for (position, leaf) in (0..).zip(&leaves) {
-            History::observe(&mut history.leaves, position, *leaf, 1);
+            RunObservations::observe(&mut observed.leaves, position, *leaf, 1);
         }
         for node in 1..=3 {
-            let settled = Settled { leaves: leaves.clone(), state: Digest::ZERO };
-            history.settled.insert(node, settled);
+            let settled = FinalJournal { leaves: leaves.clone(), state: Digest::ZERO };
+            observed.final_journals.insert(node, settled);
         }
-        history
+        observed
     }
 
     #[test]
     fn accepts_a_leaf_that_every_node_has() {
-        assert_eq!(check(&history(None)), Ok(()));
-        assert_eq!(check(&history(Some(1))), Ok(()));
+        assert_eq!(check(&observed(None)), Ok(()));
+        assert_eq!(check(&observed(Some(1))), Ok(()));
     }
 
     #[test]
     fn rejects_a_lost_or_moved_leaf() {
-        assert!(check(&history(Some(0))).is_err(), "another position");
-        let mut one_node = history(None);
-        one_node.settled.get_mut(&2).expect("node 2").leaves.truncate(1);
+        assert!(check(&observed(Some(0))).is_err(), "another position");
+        let mut one_node = observed(None);
+        one_node.final_journals.get_mut(&2).expect("node 2").leaves.truncate(1);
         assert!(check(&one_node).is_err(), "one node lacks it");
-        let mut nowhere = history(None);
+        let mut nowhere = observed(None);
         nowhere.facts.clear();
         assert!(check(&nowhere).is_err(), "no node has it");
     }

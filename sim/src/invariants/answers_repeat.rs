@@ -2,7 +2,7 @@
 //! since.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "answers_repeat",
@@ -11,8 +11,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let mut answers = history.promises.answers.iter();
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let mut answers = observed.promises.answers.iter();
     match answers.find(|(_, distinct_answers)| distinct_answers.len() > 1) {
         None => Ok(()),
         Some((key, distinct_answers)) => Err(format!("command {key} got different answers: {distinct_answers:?}")),
@@ -28,12 +28,12 @@ mod tests {
     #[test]
     fn rejects_two_answers_to_one_command() {
         let (one, other) = (EventId(Digest::of(b"one")), EventId(Digest::of(b"other")));
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         for (key, distinct_answers) in [(one, "frozen"), (one, "frozen"), (other, "refused")] {
-            history.promises.answer(key, distinct_answers.into());
+            observed.promises.answer(key, distinct_answers.into());
         }
-        assert_eq!(check(&history), Ok(()));
-        history.promises.answer(one, "refused".into());
-        assert!(check(&history).is_err());
+        assert_eq!(check(&observed), Ok(()));
+        observed.promises.answer(one, "refused".into());
+        assert!(check(&observed).is_err());
     }
 }

@@ -5,7 +5,7 @@
 //! node then applies them again from its Raft log.
 
 use super::Invariant;
-use crate::history::{DiskEvent, History};
+use crate::history::{DiskEvent, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "applied_monotone",
@@ -14,8 +14,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    history
+fn check(observed: &RunObservations) -> Result<(), String> {
+    observed
         .disks
         .iter()
         .try_for_each(|(node, events)| check_disk(events).map_err(|what| format!("node {node}: {what}")))
@@ -52,9 +52,9 @@ mod tests {
     use DiskEvent::{Applied, AppliedSynced, Opened, Replaced};
 
     fn verdict(events: &[DiskEvent]) -> Result<(), String> {
-        let mut history = History::default();
-        history.disks.insert(2, events.to_vec());
-        check(&history)
+        let mut observed = RunObservations::default();
+        observed.disks.insert(2, events.to_vec());
+        check(&observed)
     }
 
     fn opened(applied: u64) -> DiskEvent {

@@ -1,12 +1,12 @@
 //! `approvals_bind_changes`: the approvals of a review decide only the change that persons have seen.
 //!
-//! In the landing queue, persons answer a *review*: an intent that shows a change, but is never decided itself. A later
-//! intent lands the final commit with those approvals, if three verifiers confirm that the change is the same.
+//! The landing queue never decides the intent that persons review. A later intent lands the final commit with their
+//! approvals, if three verifiers confirm that the change is the same.
 
 use redlatch_types::records::ChangeApproval;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::{Journal, KeyRole};
 use crate::requests::{Request, RequestIntent};
 
@@ -18,8 +18,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(History { journal, .. }: &History) -> Result<(), String> {
-    journal.requests.check(|request| request.intents.values().find_map(|it| find_contradiction(journal, request, it)))
+fn check(RunObservations { journal, .. }: &RunObservations) -> Result<(), String> {
+    journal
+        .requests
+        .check(|request| request.intents.values().find_map(|intent| find_contradiction(journal, request, intent)))
 }
 
 /// Describes how an intent of the request breaks the invariant. `None` if it does not.
@@ -39,5 +41,5 @@ fn find_contradiction(journal: &Journal, request: &Request, intent: &RequestInte
     }
     // An undecided intent has no confirmations to check yet.
     let roles = intent.confirmers.as_ref()?.iter().filter_map(|it| journal.key_roles.get(it));
-    (roles.filter(|it| matches!(it, KeyRole::Verifier(..))).count() < 3).then_some("has too few confirmations")
+    (roles.filter(|role| matches!(role, KeyRole::Verifier(..))).count() < 3).then_some("has too few confirmations")
 }

@@ -1,8 +1,6 @@
 //! `bases_have_landed`: the result of a check counts for a landing request only after the request's base has landed.
 //!
-//! The landing queue builds and checks a request ahead of time, on top of earlier requests that may never land. The
-//! commit below the build is its *base*. A request is *blamed* if it ends because of its build: the check fails, the
-//! change conflicts or is empty, or the head is stale.
+//! The landing queue builds and checks a request ahead of time, on top of earlier requests that may never land.
 
 use redlatch_types::Refusal;
 use redlatch_types::records::RequestEnd;
@@ -14,7 +12,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
     id: "bases_have_landed",
     statement: "an intent of a request is frozen, and a request is blamed, only on a base that has landed",
     reason: "otherwise an entry lands or fails for the work of another agent",
-    check: |history| history.journal.requests.check(find_contradiction),
+    check: |observed| observed.journal.requests.check(find_contradiction),
 };
 
 fn find_contradiction(request: &Request) -> Option<&'static str> {
@@ -22,7 +20,8 @@ fn find_contradiction(request: &Request) -> Option<&'static str> {
         return Some("has an intent on a base that has not landed");
     }
     let (_, end) = request.end.as_ref()?;
-    let is_blamed = [RequestEnd::CheckFailed, RequestEnd::Conflict, RequestEnd::Empty].contains(&end.cause)
+    let has_failed_for_its_build = [RequestEnd::CheckFailed, RequestEnd::Conflict, RequestEnd::Empty]
+        .contains(&end.cause)
         || end.refusal == Some(Refusal::StaleHead) && request.base.is_some();
-    (is_blamed && !request.has_landed_base).then_some("is blamed on a base that has not landed")
+    (has_failed_for_its_build && !request.has_landed_base).then_some("is blamed on a base that has not landed")
 }

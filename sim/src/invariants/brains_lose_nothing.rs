@@ -1,13 +1,11 @@
-//! `brains_lose_nothing`: a brain that is loaded from disk has every acknowledged write, and an eviction loses no
-//! snapshot. Only the subject that started a job can cancel it, so no subject can cancel the service's own jobs.
-//!
-//! The service has one brain for each repository. An *eviction* drops its snapshot from memory while the process keeps
-//! running. The *generation* numbers a brain's snapshots.
+//! `brains_lose_nothing`: a repository's brain that is loaded from disk has every acknowledged write, and the service
+//! loses no snapshot when it evicts a brain from memory. Only the subject that started a job can cancel it, so no
+//! subject can cancel the service's own jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Invariant;
-use crate::history::{BrainEvent, History};
+use crate::history::{BrainEvent, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "brains_lose_nothing",
@@ -16,10 +14,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     let (mut acknowledged, mut answered) = (Vec::new(), BTreeMap::new());
     let mut cancel_requests = BTreeSet::new();
-    for event in &history.brain {
+    for event in &observed.brain {
         match event {
             // `answered` has the last generation that each brain answered from. A restart may lose that generation.
             BrainEvent::Started => answered.clear(),
@@ -38,7 +36,9 @@ fn check(history: &History) -> Result<(), String> {
                 }
                 // The brain must have each acknowledged record of its own, and no record of another brain.
                 let mut all = acknowledged.iter();
-                if let Some((owner, record)) = all.find(|it| (it.0 == brain) != records.contains(it.1)) {
+                if let Some((owner, record)) =
+                    all.find(|&&(owner, record)| (owner == brain) != records.contains(record))
+                {
                     return Err(format!("record {record} of {owner} is lost or misplaced when {brain} is loaded"));
                 }
             }
@@ -54,16 +54,16 @@ mod tests {
     #[test]
     fn only_a_crash_may_lose_a_snapshot_and_nothing_may_lose_a_write() {
         let holds = |has_crashed: bool, brain: &str, generation, records: &[u64]| {
-            let mut history = History::default();
-            history.brain.push(BrainEvent::Acknowledged { brain: "a".into(), record: 1 });
-            history.brain.push(BrainEvent::Answered { brain: "a".into(), generation: 2 });
-            history.brain.extend(has_crashed.then_some(BrainEvent::Started));
-            history.brain.push(BrainEvent::Loaded {
+            let mut observed = RunObservations::default();
+            observed.brain.push(BrainEvent::Acknowledged { brain: "a".into(), record: 1 });
+            observed.brain.push(BrainEvent::Answered { brain: "a".into(), generation: 2 });
+            observed.brain.extend(has_crashed.then_some(BrainEvent::Started));
+            observed.brain.push(BrainEvent::Loaded {
                 brain: brain.into(),
                 generation,
                 records: records.iter().copied().collect(),
             });
-            check(&history).is_ok()
+            check(&observed).is_ok()
         };
         assert!(holds(false, "a", 2, &[1]) && holds(true, "a", 1, &[1]));
         assert!(!holds(false, "a", 1, &[1]));
@@ -74,10 +74,10 @@ mod tests {
     #[test]
     fn only_its_caller_may_cancel_a_job() {
         let holds = |job, caller: Option<&str>| {
-            let mut history = History::default();
-            history.brain.push(BrainEvent::CancelAsked { job: 1, subject: "ann".into() });
-            history.brain.push(BrainEvent::Cancelled { job, caller: caller.map(str::to_owned) });
-            check(&history).is_ok()
+            let mut observed = RunObservations::default();
+            observed.brain.push(BrainEvent::CancelAsked { job: 1, subject: "ann".into() });
+            observed.brain.push(BrainEvent::Cancelled { job, caller: caller.map(str::to_owned) });
+            check(&observed).is_ok()
         };
         assert!(holds(1, Some("ann")));
         assert!(!holds(2, Some("ann")) && !holds(1, Some("bob")) && !holds(1, None));

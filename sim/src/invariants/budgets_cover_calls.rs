@@ -1,7 +1,7 @@
 //! `budgets_cover_calls`: a program reserves only what is left of its mission's budget.
 //!
-//! The program of a worker or reviewer *reserves* an amount before it spends. When the program ends, its real cost
-//! replaces the reservation. Only a reservation that grows is checked against the budget.
+//! When the program of a worker or reviewer ends, its real cost replaces its reservation. Only a reservation that grows
+//! is checked against the budget.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use redlatch_types::records::{MissionChange, RunChange};
 use redlatch_types::{Digest, MissionNumber, SubjectId};
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "budgets_cover_calls",
@@ -28,19 +28,27 @@ struct Account {
     programs: BTreeMap<(SubjectId, Digest), u64>,
 }
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     let mut accounts: BTreeMap<MissionNumber, Account> = BTreeMap::new();
-    for (position, event) in &history.journal.missions {
+    for (position, event) in &observed.journal.missions {
         let account = accounts.entry(event.mission).or_default();
         match &event.change {
             MissionChange::Drafted(scope) => account.budget = scope.budget,
             MissionChange::BranchOpened { branch, .. } => account.budget += branch.amount,
             MissionChange::Spent { amount } => account.spent += *amount,
             MissionChange::Run { change: RunChange::Dispatched(it), .. } => account.spent += it.cost,
-            MissionChange::Run { change: change @ (RunChange::Reserved { service: by, usage: meter } | RunChange::Settled { service: by, usage: meter }), .. } => {
+            MissionChange::Run {
+                change:
+                    change @ (RunChange::Reserved { service: by, usage: meter }
+                    | RunChange::Settled { service: by, usage: meter }),
+                ..
+            } => {
                 let earlier = account.programs.insert((by.clone(), meter.program), meter.cost).unwrap_or(0);
                 account.spent = account.spent - earlier + meter.cost;
-                if matches!(change, RunChange::Reserved { .. }) && meter.cost > earlier && account.spent > account.budget {
+                if matches!(change, RunChange::Reserved { .. })
+                    && meter.cost > earlier
+                    && account.spent > account.budget
+                {
                     return Err(format!("{by} reserves up to {} of {} at {position}", account.spent, account.budget));
                 }
             }

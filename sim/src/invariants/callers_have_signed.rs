@@ -1,12 +1,11 @@
 //! `callers_have_signed`: the caller that a frozen intent names has signed the request.
-//! A request also names its *ingress*, the channel over which it came. No request may come over the channels for
-//! recovery and migration.
+//! No request may come over the channels for recovery and migration.
 
 use redlatch_types::SubjectId;
 use redlatch_types::records::Ingress;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::KeyRole;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -16,8 +15,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
     for (position, request) in &journal.freeze_requests {
         let signer = journal.key_roles.get(&request.key);
         let is_signer = |name: &SubjectId| signer == Some(&KeyRole::Client(name.clone()));
@@ -45,20 +44,20 @@ mod tests {
     #[test]
     fn rejects_a_foreign_key_and_a_recovery() {
         let verdict = |key, ingress| {
-            let mut history = History::default();
+            let mut observed = RunObservations::default();
             let key_roles = [(1, "agent-1"), (2, "agent-2")];
             let key_roles = key_roles.map(|(key, name)| {
                 let signer = KeyRole::Client(name.parse().unwrap());
                 (PublicKey([key; 32]), signer)
             });
-            history.journal.key_roles = key_roles.into();
+            observed.journal.key_roles = key_roles.into();
             let asked = FreezeRequest {
                 named: ["agent-1".parse().unwrap()].into(),
                 key: PublicKey([key; 32]),
                 ingress: Some(ingress),
             };
-            history.journal.freeze_requests.insert(3, asked);
-            check(&history)
+            observed.journal.freeze_requests.insert(3, asked);
+            check(&observed)
         };
         assert_eq!(verdict(1, Ingress::Cli), Ok(()));
         assert!(verdict(2, Ingress::Cli).is_err());

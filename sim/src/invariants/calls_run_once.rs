@@ -9,7 +9,7 @@ use redlatch_types::IntentDigest;
 use redlatch_types::records::{AuthorityVariant, OutcomeKind};
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::Journal;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -19,8 +19,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
     let mut claimed: Vec<IntentDigest> = Vec::new();
     for (position, step) in journal.intent_steps.iter().filter(|(_, it)| it.step == "effect_claimed") {
         let Some(intent) = step.intent.filter(|it| journal.calls.contains_key(it)) else {
@@ -32,7 +32,7 @@ fn check(history: &History) -> Result<(), String> {
         let is_second_run = payload.call.is_again && journal.variants.get(&intent) == Some(&AuthorityVariant::Human);
         let is_repeated = |first: &IntentDigest| {
             rule.are_same(payload, &journal.calls[first])
-                && rule.window_ms().is_some_and(|it| forbids_repeat(journal, *first, *position, it))
+                && rule.window_ms().is_some_and(|window_ms| forbids_repeat(journal, *first, *position, window_ms))
         };
         if let Some(first) = claimed.iter().find(|it| !is_second_run && is_repeated(it)) {
             return Err(format!("intent {intent} is claimed at {position}, and repeats intent {first}"));
@@ -44,7 +44,8 @@ fn check(history: &History) -> Result<(), String> {
 
 /// Whether the claimed call `intent` still forbids a repeat at `position`. A call without a reported outcome does.
 fn forbids_repeat(journal: &Journal, intent: IntentDigest, position: u64, window_ms: u64) -> bool {
-    let last_report = journal.reported.range(..position).rfind(|(_, it)| it.intent == intent && !it.is_rollback);
+    let last_report =
+        journal.reported.range(..position).rfind(|(_, report)| report.intent == intent && !report.is_rollback);
     last_report.is_none_or(|(at, report)| match report.outcome {
         OutcomeKind::Done => journal.time_at(position) < journal.time_at(*at) + window_ms,
         OutcomeKind::Failed => false,
@@ -66,14 +67,17 @@ mod tests {
     fn call(action: &str, is_again: bool) -> GuardedCall {
         let action = parse_name(action);
         let call = GuardedCall::new(action, Digest::ZERO, Vec::new(), Vec::new());
-        GuardedCall { is_again, ..call.with_repeat_rule(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() }) }
+        GuardedCall {
+            is_again,
+            ..call.with_repeat_rule(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() })
+        }
     }
 
     /// A refund is claimed, and has this outcome at time 0. Then `next`, which `by` has decided, is claimed at `at_ms`.
     fn holds(outcome: Option<OutcomeKind>, next: GuardedCall, by: AuthorityVariant, at_ms: u64) -> bool {
         let intent = |name: &str| IntentDigest(Digest::of(name.as_bytes()));
-        let mut history = History::default();
-        let journal = &mut history.journal;
+        let mut observed = RunObservations::default();
+        let journal = &mut observed.journal;
         for (position, name, call) in [(0, "first", call("refund", false)), (3, "next", next)] {
             let resource = ExternalResource { realm: parse_name(REPOSITORY), path: Text::lossy(CALLS) };
             journal.calls.insert(intent(name), CallPayload::new(resource, Bytes::default(), call));
@@ -84,7 +88,7 @@ mod tests {
             journal.reported.insert(1, ReportedOutcome { intent: intent("first"), outcome, is_rollback: false });
         }
         journal.clock.insert(2, at_ms);
-        check(&history).is_ok()
+        check(&observed).is_ok()
     }
 
     #[test]

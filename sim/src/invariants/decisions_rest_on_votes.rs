@@ -1,7 +1,7 @@
 //! `decisions_rest_on_votes`: a decision of the quorum has three approvals of verifiers in three failure
-//! domains. All its votes are on one *seal list*, the list of sealed votes, and the leaf of the decision shows every
-//! vote that counts. A frozen intent says who must decide it: the quorum, people or a policy. Exactly that party must
-//! decide, and the leaf's label must name it.
+//! domains. All its votes are on one seal list, and the leaf of the decision shows every vote that counts. A frozen
+//! intent says who must decide it: the quorum, people or a policy. Exactly that party must decide, and the leaf's label
+//! must name it.
 //!
 //! The check identifies voters by the keys that the leaves enrol. An organism on one server has only one domain, so its
 //! domains are not counted.
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use redlatch_types::records::{AuthorityVariant, RatificationLabel};
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::{DecisionSeen, Journal, KeyRole};
 
 /// The least number of approvals, and of failure domains among them.
@@ -24,10 +24,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let decisions = &history.journal.decisions;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let decisions = &observed.journal.decisions;
     decisions.iter().try_for_each(|(position, decision)| {
-        check_decision(&history.journal, decision).map_err(|what| format!("the decision at {position}: {what}"))
+        check_decision(&observed.journal, decision).map_err(|what| format!("the decision at {position}: {what}"))
     })
 }
 
@@ -65,7 +65,7 @@ fn check_quorum(journal: &Journal, decision: &DecisionSeen) -> Result<(), String
         return Err(format!("only {voters:?} in the domains {domains:?} approve"));
     }
     let leaf_votes: BTreeSet<_> = decision.votes.iter().map(|it| it.digest).collect();
-    if !leaf_votes.is_subset(&decision.sheet) {
+    if !leaf_votes.is_subset(&decision.seal_list) {
         return Err("a vote counts that is not on the seal list".into());
     }
     if leaf_votes != decision.counted {
@@ -83,12 +83,12 @@ mod tests {
 
     /// Checks three honest votes after `change` has altered them.
     fn verdict(change: impl FnOnce(&mut DecisionSeen)) -> Result<(), String> {
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         let mut votes = Vec::new();
         for (at, name) in [(1, "va"), (2, "vb"), (3, "vc")] {
             let (key, name) = (PublicKey([at; 32]), name.parse().unwrap());
             let office = KeyRole::Verifier(name, format!("domain-{at}").parse().unwrap());
-            history.journal.key_roles.insert(key, office);
+            observed.journal.key_roles.insert(key, office);
             let (intent, digest) = (IntentDigest(Digest::ZERO), Digest([at; 32]));
             votes.push(VoteCast { key, intent, approves: true, digest });
         }
@@ -100,12 +100,12 @@ mod tests {
             label: (AuthorityVariant::AgentQuorum, RatificationLabel::QuorumRatified),
             green: None,
             votes,
-            sheet: digests.clone(),
+            seal_list: digests.clone(),
             counted: digests,
         };
         change(&mut decision);
-        history.journal.decisions.insert(1, decision);
-        check(&history)
+        observed.journal.decisions.insert(1, decision);
+        check(&observed)
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
             |it| it.votes[0].key = it.votes[1].key,
             |it| it.votes[0].intent = IntentDigest(Digest::of(b"other")),
             |it| {
-                it.sheet.pop_first();
+                it.seal_list.pop_first();
             },
             |it| {
                 it.counted.insert(Digest::of(b"hidden dissent"));

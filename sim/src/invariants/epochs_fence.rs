@@ -2,7 +2,7 @@
 //! decision, PREPARE, COMMIT or a claim.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::Stop;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -12,8 +12,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
     for (position, intent_step) in journal.intent_steps.iter().filter(|(_, intent_step)| intent_step.is_positive()) {
         let intent_epoch = intent_step.intent.and_then(|intent| journal.epochs.get(&intent));
         // The epoch in force is the last one that was published before this step.
@@ -38,18 +38,18 @@ mod tests {
     use redlatch_types::{AutonomyEpoch, Digest, IntentDigest};
 
     use super::*;
-    use crate::journal::testing::{history, intent_step};
+    use crate::journal::testing::{intent_step, observed};
 
     #[test]
     fn rejects_a_step_of_an_earlier_epoch() {
         let step = intent_step("prepared", "i", Some("capability"), "transaction");
         let frozen = intent_step("frozen", "i", None, "i");
-        let mut history = history([frozen, frozen, step]);
+        let mut observed = observed([frozen, frozen, step]);
         let intent = IntentDigest(Digest::of(b"i"));
-        history.journal.epochs.insert(intent, AutonomyEpoch(2));
-        history.journal.stops.insert(1, Stop::Published(AutonomyEpoch(2)));
-        assert_eq!(check(&history), Ok(()));
-        history.journal.stops.insert(1, Stop::Published(AutonomyEpoch(3)));
-        assert!(check(&history).is_err());
+        observed.journal.epochs.insert(intent, AutonomyEpoch(2));
+        observed.journal.stops.insert(1, Stop::Published(AutonomyEpoch(2)));
+        assert_eq!(check(&observed), Ok(()));
+        observed.journal.stops.insert(1, Stop::Published(AutonomyEpoch(3)));
+        assert!(check(&observed).is_err());
     }
 }

@@ -1,10 +1,10 @@
 //! `gaps_stop_everything`: a RED stops everything, and not only its own scope, if its predecessors are
 //! missing or if it does not fit into the sentinel's chain.
 //!
-//! A RED is the sentinel's signed order to stop a scope. It contains a number and the hash of its predecessors.
+//! A RED contains a number and the hash of its predecessors.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::Stop;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -14,9 +14,9 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     let only_own_scope = Stop::Latched { in_order: false, everything: false };
-    let mut stops = history.journal.stops.iter();
+    let mut stops = observed.journal.stops.iter();
     match stops.find(|(_, stop)| **stop == only_own_scope) {
         None => Ok(()),
         Some((position, _)) => Err(format!("the latch at {position} stops only its own scope")),
@@ -30,10 +30,10 @@ mod tests {
     #[test]
     fn rejects_a_narrow_stop_after_a_gap() {
         let verdict = |in_order, everything| {
-            let mut history = History::default();
+            let mut observed = RunObservations::default();
             let latched = Stop::Latched { in_order, everything };
-            history.journal.stops.insert(4, latched);
-            check(&history)
+            observed.journal.stops.insert(4, latched);
+            check(&observed)
         };
         assert_eq!(verdict(true, false), Ok(()));
         assert_eq!(verdict(false, true), Ok(()));

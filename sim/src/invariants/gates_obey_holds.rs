@@ -5,7 +5,7 @@
 //! check allows 2 s. A gate without the actuator's address asks only the nodes, so its pushes are not checked here.
 
 use super::Invariant;
-use crate::history::{AllowedPush, History, HoldSeen};
+use crate::history::{AllowedPush, HoldSeen, RunObservations};
 
 /// How old the actuator's answer can be at most, in microseconds.
 const ANSWER_AGE_US_MAX: u64 = 2_000_000;
@@ -17,15 +17,15 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let pushes = history.gate.let_through.iter();
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let pushes = observed.gate.let_through.iter();
     for push in pushes.filter(|it| it.asks_actuator) {
-        let Some(push_scopes) = history.scopes_of(push.intent) else {
+        let Some(push_scopes) = observed.scopes_of(push.intent) else {
             continue;
         };
-        let held = holds_since_question(&history.gate.held, push);
+        let held = holds_since_question(&observed.gate.held, push);
         // The exact time of the question is unknown. So the push is wrong only if every possible answer covered it.
-        if !held.is_empty() && held.iter().all(|it| !it.scopes.is_disjoint(push_scopes)) {
+        if !held.is_empty() && held.iter().all(|hold| !hold.scopes.is_disjoint(push_scopes)) {
             return Err(format!("{push:?} was allowed, but the actuator held {held:?}"));
         }
     }
@@ -56,16 +56,16 @@ mod tests {
     fn verdict(at_s: u64, is_held: bool, asks_actuator: bool) -> Result<(), String> {
         let intent = IntentDigest(Digest::ZERO);
         let own = RedScope::Intent(intent);
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         let frozen = Fact::Frozen { event: EventId(Digest::ZERO), intent, scopes: BTreeSet::from([own.clone()]) };
-        history.facts.insert(0, frozen);
+        observed.facts.insert(0, frozen);
         let other = RedScope::Intent(IntentDigest(Digest::of(b"other")));
         let scopes = BTreeSet::from([if is_held { own } else { other }]);
         for (at_us, scopes) in [(0, BTreeSet::new()), (10_000_000, scopes), (20_000_000, BTreeSet::new())] {
-            history.gate.held.push(HoldSeen { at_us, scopes });
+            observed.gate.held.push(HoldSeen { at_us, scopes });
         }
-        history.gate.let_through.push(AllowedPush { at_us: at_s * 1_000_000, intent, asks_actuator });
-        check(&history)
+        observed.gate.let_through.push(AllowedPush { at_us: at_s * 1_000_000, intent, asks_actuator });
+        check(&observed)
     }
 
     #[test]

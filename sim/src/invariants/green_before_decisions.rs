@@ -1,8 +1,7 @@
 //! `green_before_decisions`: the sentinel states GREEN for an intent after its freeze and before its decision.
-//! The *freeze* is the leaf with which the journal stores the intent's bytes durably.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::{DecisionSeen, Journal, KeyRole};
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -12,8 +11,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
     journal.decisions.iter().try_for_each(|(position, decision)| {
         check_decision(journal, *position, decision).map_err(|what| format!("the decision at {position}: {what}"))
     })
@@ -54,7 +53,7 @@ mod tests {
     use redlatch_types::{Digest, IntentDigest, PublicKey};
 
     use super::*;
-    use crate::journal::testing::{history, intent_step};
+    use crate::journal::testing::{intent_step, observed};
 
     const SENTINEL: PublicKey = PublicKey([1; 32]);
     const FROZEN_MS: u64 = 50;
@@ -65,9 +64,9 @@ mod tests {
     }
 
     /// A history in which one intent is frozen and decided.
-    fn decided(green: Option<(PublicKey, &str, u64)>) -> History {
-        let mut history = history([intent_step("frozen", "i", None, "i")]);
-        let journal = &mut history.journal;
+    fn decided(green: Option<(PublicKey, &str, u64)>) -> RunObservations {
+        let mut observed = observed([intent_step("frozen", "i", None, "i")]);
+        let journal = &mut observed.journal;
         journal.clock = [(0, FROZEN_MS), (1, DECIDED_MS)].into();
         journal.key_roles.insert(SENTINEL, KeyRole::Sentinel);
         let decision = DecisionSeen {
@@ -77,11 +76,11 @@ mod tests {
             label: (AuthorityVariant::AgentQuorum, RatificationLabel::QuorumRatified),
             green: green.map(|(key, word, at)| (key, intent(word), at)),
             votes: Vec::new(),
-            sheet: BTreeSet::new(),
+            seal_list: BTreeSet::new(),
             counted: BTreeSet::new(),
         };
         journal.decisions.insert(1, decision);
-        history
+        observed
     }
 
     #[test]
@@ -103,9 +102,9 @@ mod tests {
 
     #[test]
     fn reports_a_decision_on_an_intent_that_was_never_frozen() {
-        let mut history = decided(Some((SENTINEL, "i", FROZEN_MS)));
-        history.journal.intent_steps.clear();
-        let error = check(&history).expect_err("the intent must be missing");
+        let mut observed = decided(Some((SENTINEL, "i", FROZEN_MS)));
+        observed.journal.intent_steps.clear();
+        let error = check(&observed).expect_err("the intent must be missing");
         assert!(error.contains("no earlier leaf has frozen"), "{error}");
     }
 }

@@ -1,17 +1,14 @@
-//! `held_reds_withhold_cosignatures`: while a node holds a RED that is not latched, it cosigns no head that
-//! contains a new positive marker. Clients could otherwise get a receipt for what the RED stops.
-//!
-//! A RED is the sentinel's signed order to stop a scope, and its latch is its leaf in the journal. A head is
-//! a size of the journal with its Merkle root. A positive marker is the leaf of a COMMIT.
+//! `held_reds_withhold_cosignatures`: while a node holds a RED that is not latched, it cosigns no tree head that
+//! contains a new COMMIT. Clients could otherwise get a receipt for what the RED stops.
 //!
 //! The check begins with each status in which a node says that it holds a RED. The status also gives the size of the
-//! node's journal. A head that includes a later marker must also include the next latch. If the journal already had the
-//! latch of every signed RED, the status is out of date, and the check skips it.
+//! node's journal. A tree head that includes a later marker must also include the next latch. If the journal already
+//! had the latch of every signed RED, the status is out of date, and the check skips it.
 
 use redlatch_types::records::ScopeState;
 
 use super::Invariant;
-use crate::history::{Fact, History, StatusSeen, Step};
+use crate::history::{Fact, RunObservations, StatusSeen, Step};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "held_reds_withhold_cosignatures",
@@ -20,11 +17,11 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let statuses = history.statuses.iter();
-    let holds_red = |it: &&StatusSeen| it.scope == ScopeState::RedHeld && has_unlatched_red(history, it);
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let statuses = observed.statuses.iter();
+    let holds_red = |status: &&StatusSeen| status.scope == ScopeState::RedHeld && has_unlatched_red(observed, status);
     for status in statuses.filter(holds_red) {
-        let later = || history.facts.range(status.size..);
+        let later = || observed.facts.range(status.size..);
         let latch = later().find(|(_, fact)| matches!(fact, Fact::Latched { .. }));
         let marker = later().find(|(_, fact)| {
             let step = Step::Committed;
@@ -34,7 +31,7 @@ fn check(history: &History) -> Result<(), String> {
             continue;
         };
         let until = latch.map_or(u64::MAX, |(position, _)| *position);
-        let cosigned = history.cosigned.get(&status.node);
+        let cosigned = observed.cosigned.get(&status.node);
         let mut sizes = cosigned.into_iter().flatten();
         if let Some(size) = sizes.find(|size| **size > *marker && **size <= until) {
             return Err(format!(
@@ -46,10 +43,10 @@ fn check(history: &History) -> Result<(), String> {
 }
 
 /// Whether a RED was signed before the status, and has no latch among the leaves that the node had at that time.
-fn has_unlatched_red(history: &History, status: &StatusSeen) -> bool {
-    let mut reds = history.promises.reds.iter().take(status.reds);
+fn has_unlatched_red(observed: &RunObservations, status: &StatusSeen) -> bool {
+    let mut reds = observed.promises.reds.iter().take(status.reds);
     reds.any(|red| {
-        let mut leaves = history.facts.range(..status.size);
+        let mut leaves = observed.facts.range(..status.size);
         !leaves.any(|(_, fact)| matches!(fact, Fact::Latched { record, .. } if *record == red.record))
     })
 }
@@ -63,11 +60,11 @@ mod tests {
 
     /// Node 2 holds a RED at 3 leaves. A marker is at position 4, and the latch at 6.
     fn verdict(node: u64, cosigned: u64) -> Result<(), String> {
-        check(&history(node, cosigned, 6))
+        check(&observed(node, cosigned, 6))
     }
 
-    fn history(node: u64, cosigned: u64, latched_at: u64) -> History {
-        let mut history = History::default();
+    fn observed(node: u64, cosigned: u64, latched_at: u64) -> RunObservations {
+        let mut observed = RunObservations::default();
         let marker = Fact::Positive { step: Step::Committed, intent: IntentDigest(Digest::ZERO), transaction: None };
         let latched = Fact::Latched {
             record: Digest::ZERO,
@@ -75,12 +72,12 @@ mod tests {
             stop: redlatch_types::StopNumber(1),
             scopes: std::collections::BTreeSet::new(),
         };
-        history.facts.extend([(4, marker), (latched_at, latched)]);
-        history
+        observed.facts.extend([(4, marker), (latched_at, latched)]);
+        observed
             .promises
             .reds
             .push(RedSent { record: Digest::ZERO, scope: redlatch_types::records::RedScope::Everything });
-        history.statuses.push(StatusSeen {
+        observed.statuses.push(StatusSeen {
             node: 2,
             asked_us: 1,
             intent: None,
@@ -88,21 +85,21 @@ mod tests {
             size: 3,
             reds: 1,
         });
-        history.cosigned.entry(node).or_default().insert(cosigned);
-        history
+        observed.cosigned.entry(node).or_default().insert(cosigned);
+        observed
     }
 
     #[test]
     fn ignores_a_status_that_already_has_the_latch() {
-        assert_eq!(check(&history(2, 5, 2)), Ok(()));
-        assert!(check(&history(2, 5, 6)).is_err());
+        assert_eq!(check(&observed(2, 5, 2)), Ok(()));
+        assert!(check(&observed(2, 5, 6)).is_err());
     }
 
     #[test]
     fn ignores_a_red_signed_after_the_status() {
-        let mut history = history(2, 5, 6);
-        history.statuses[0].reds = 0;
-        assert_eq!(check(&history), Ok(()));
+        let mut observed = observed(2, 5, 6);
+        observed.statuses[0].reds = 0;
+        assert_eq!(check(&observed), Ok(()));
     }
 
     #[test]

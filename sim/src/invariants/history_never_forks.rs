@@ -1,11 +1,10 @@
 //! `history_never_forks`: after the loss of the journal, all nodes begin its next history with the same state and
-//! with the leaves that the root key has signed. After that, no witness signs a new head of the lost history.
+//! with the leaves that the root key has signed. After that, no witness signs a new tree head of the lost history.
 //!
-//! A head is a size of the journal with its Merkle root. Three of four witnesses must sign it before anything is
-//! permitted.
+//! Three of four witnesses must sign a tree head before anything is permitted.
 
 use super::Invariant;
-use crate::history::{History, contradiction};
+use crate::history::{RunObservations, contradiction};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "history_never_forks",
@@ -14,14 +13,14 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    if let Some((number, states)) = contradiction(&history.beginnings) {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    if let Some((number, states)) = contradiction(&observed.beginnings) {
         return Err(format!("nodes begin history {number} with different states: {states:?}"));
     }
-    if history.kept_heads.len() > 1 {
-        return Err(format!("the root has signed other leaves than the history keeps: {:?}", history.kept_heads));
+    if observed.kept_heads.len() > 1 {
+        return Err(format!("the root has signed other leaves than the history keeps: {:?}", observed.kept_heads));
     }
-    match history.outdated_heads.first() {
+    match observed.outdated_heads.first() {
         None => Ok(()),
         Some((witness, size)) => Err(format!("{witness} has signed a head of size {size} of an earlier history")),
     }
@@ -30,7 +29,7 @@ fn check(history: &History) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use redlatch_types::Digest;
-    use redlatch_types::checkpoint::{Checkpoint, Origin, DeploymentStage};
+    use redlatch_types::checkpoint::{Checkpoint, DeploymentStage, Origin};
     use redlatch_types::limits::LATEST_LEVEL;
 
     use super::*;
@@ -39,22 +38,22 @@ mod tests {
 
     #[test]
     fn rejects_nodes_that_begin_with_different_states() {
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         for (node, state, is_sound) in [(1, "one", true), (2, "one", true), (3, "other", false)] {
             let state = Digest::of(state.as_bytes());
-            History::observe(&mut history.beginnings, 1, state, node);
-            assert_eq!(check(&history).is_ok(), is_sound, "node {node}");
+            RunObservations::observe(&mut observed.beginnings, 1, state, node);
+            assert_eq!(check(&observed).is_ok(), is_sound, "node {node}");
         }
     }
 
     #[test]
     fn rejects_other_leaves_than_the_root_signed() {
         let head = |root: &str| (4, Digest::of(root.as_bytes()));
-        let mut history = History::default();
-        history.kept_heads.extend([head("one"), head("one")]);
-        assert_eq!(check(&history), Ok(()));
-        history.kept_heads.insert(head("other"));
-        assert!(check(&history).is_err());
+        let mut observed = RunObservations::default();
+        observed.kept_heads.extend([head("one"), head("one")]);
+        assert_eq!(check(&observed), Ok(()));
+        observed.kept_heads.insert(head("other"));
+        assert!(check(&observed).is_err());
     }
 
     #[test]
@@ -65,14 +64,14 @@ mod tests {
             size,
             root: Digest::ZERO,
         };
-        let mut lost = History::default();
+        let mut lost = RunObservations::default();
         lost.witness(&head(0, 7), "va");
-        let mut history = History::after(lost, &[]);
+        let mut observed = RunObservations::after(lost, &[]);
         // The store still has the last head of the lost history.
-        history.witness(&head(0, 7), "va");
-        history.witness(&head(1, 4), "va");
-        assert_eq!(check(&history), Ok(()));
-        history.witness(&head(0, 8), "va");
-        assert!(check(&history).is_err());
+        observed.witness(&head(0, 7), "va");
+        observed.witness(&head(1, 4), "va");
+        assert_eq!(check(&observed), Ok(()));
+        observed.witness(&head(0, 8), "va");
+        assert!(check(&observed).is_err());
     }
 }

@@ -5,7 +5,7 @@
 use redlatch_types::records::AuthorityVariant;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "landings_are_checked",
@@ -14,8 +14,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
     if let Some(position) = journal.stale_landings.first() {
         return Err(format!("the landing at {position} expects other blocks"));
     }
@@ -26,12 +26,12 @@ fn check(history: &History) -> Result<(), String> {
         // The result of this check, from a receipt that shows that the candidate has passed.
         let passed = cited_by_intent.find_map(|(_, receipt)| {
             receipt.check(&candidate?).ok()?;
-            receipt.check.as_ref().filter(|it| it.definition_digest == check.digest())
+            receipt.check.as_ref().filter(|result| result.definition_digest == check.digest())
         });
         let needs_persons = match passed {
             Some(result) => {
                 let mut old_tests = result.old_tests.iter();
-                let weakens_tests = old_tests.any(|it| it.failure.is_some() || it.change.is_some());
+                let weakens_tests = old_tests.any(|tests| tests.failure.is_some() || tests.change.is_some());
                 result.is_redefined || weakens_tests
             }
             None if intent.waived_checks.contains(&check.name) => true,

@@ -5,7 +5,7 @@
 //! checked, because its snapshot holds them.
 
 use super::Invariant;
-use crate::history::{Elected, History};
+use crate::history::{Elected, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "leader_completeness",
@@ -14,10 +14,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    for (term, elected) in &history.elected {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    for (term, elected) in &observed.elected {
         let Elected { node, from, log, applied } = elected;
-        let missing = history.entries.range(*from..).find(|(index, entries)| {
+        let missing = observed.entries.range(*from..).find(|(index, entries)| {
             let in_log = log.get(*index);
             *index <= applied && !in_log.is_some_and(|it| entries.contains_key(it))
         });
@@ -39,14 +39,14 @@ mod tests {
 
     fn verdict(from: u64, log: &[(u64, &str)]) -> Result<(), String> {
         let entry = |word: &str| (1, Digest::of(word.as_bytes()));
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         for (index, word) in [(1, "a"), (2, "b"), (3, "later")] {
-            History::observe(&mut history.entries, index, entry(word), 1);
+            RunObservations::observe(&mut observed.entries, index, entry(word), 1);
         }
         let elected =
             Elected { node: 2, from, log: log.iter().map(|(at, word)| (*at, entry(word))).collect(), applied: 2 };
-        history.elected.insert(2, elected);
-        check(&history)
+        observed.elected.insert(2, elected);
+        check(&observed)
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! `mission_heads_have_no_gaps`: the journal numbers missions, and the events of each mission, from 1 on. No event
-//! follows the end of a mission. A mission's *head* is the number of its last event. So if two commands expect the same
-//! head, at most one of them has an effect.
+//! follows the end of a mission. So if two commands expect the same last event, at most one of them has an effect.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +7,7 @@ use redlatch_types::MissionNumber;
 use redlatch_types::records::MissionChange;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "mission_heads_have_no_gaps",
@@ -17,22 +16,25 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     // By mission: the number of its last event. `None` after its end.
-    let mut heads: BTreeMap<MissionNumber, Option<u64>> = BTreeMap::new();
-    for (position, event) in &history.journal.missions {
-        let is_next_mission = event.mission.0 == heads.len() as u64 + 1;
-        // The head before this event. `None` if the mission is unknown or has ended.
+    let mut last_events: BTreeMap<MissionNumber, Option<u64>> = BTreeMap::new();
+    for (position, event) in &observed.journal.missions {
+        let is_next_mission = event.mission.0 == last_events.len() as u64 + 1;
+        // The number of the previous event. `None` if the mission is unknown or has ended.
         let before = match &event.change {
             MissionChange::Drafted(_) if is_next_mission => Some(0),
-            _ => heads.get(&event.mission).copied().flatten(),
+            _ => last_events.get(&event.mission).copied().flatten(),
         };
-        if before.map(|head| head + 1) != Some(event.event_number) {
-            return Err(format!("event {} of mission {} at {position} follows {before:?}", event.event_number, event.mission));
+        if before.map(|last_event| last_event + 1) != Some(event.event_number) {
+            return Err(format!(
+                "event {} of mission {} at {position} follows {before:?}",
+                event.event_number, event.mission
+            ));
         }
         let has_ended = matches!(event.change, MissionChange::Closed(_));
-        let head = (!has_ended).then_some(event.event_number);
-        heads.insert(event.mission, head);
+        let last_event = (!has_ended).then_some(event.event_number);
+        last_events.insert(event.mission, last_event);
     }
     Ok(())
 }
@@ -45,12 +47,12 @@ mod tests {
     #[test]
     fn rejects_a_repeated_head() {
         let spent = || (1, MissionChange::Spent { amount: 1 });
-        let mut history = missions([(1, drafted(&[])), spent(), spent()]);
-        assert_eq!(check(&history), Ok(()));
-        if let Some(last) = history.journal.missions.get_mut(&2) {
+        let mut observed = missions([(1, drafted(&[])), spent(), spent()]);
+        assert_eq!(check(&observed), Ok(()));
+        if let Some(last) = observed.journal.missions.get_mut(&2) {
             last.event_number = 2;
         }
-        assert!(check(&history).is_err());
+        assert!(check(&observed).is_err());
     }
 
     #[test]

@@ -1,9 +1,7 @@
 //! `missions_need_proof`: a mission opens only if its readiness is proven, and leaves a step or a blocking branch only
 //! with a proof of its contract. It succeeds only if every step is proven and no branch is open.
 //!
-//! Each step and each branch has a *contract*, which says what must be proven and how. A *branch* is an extra step, and
-//! a *blocking* branch interrupts the work. *Readiness* steps come before the mission opens. *Reset* steps prove that
-//! temporary things are gone, and a mission that ends early must still prove them.
+//! A mission that ends early must still prove its reset steps.
 //!
 //! The check replays each mission from its leaves, without the journal's own code. A landing proves a contract once
 //! the gate has reported it as done. All other proofs are evidence of a runner or the answer of a person.
@@ -17,7 +15,7 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest};
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "missions_need_proof",
@@ -26,8 +24,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
     let mut works = BTreeMap::new();
     for (position, event) in &journal.missions {
         if let MissionChange::Drafted(scope) = &event.change {
@@ -40,7 +38,7 @@ fn check(history: &History) -> Result<(), String> {
         let reported = journal.reported.range(..*position);
         let has_landed = |intent: IntentDigest| {
             let mut outcomes = reported.clone().map(|(_, it)| it);
-            outcomes.any(|it| it.intent == intent && it.outcome == OutcomeKind::Done && !it.is_rollback)
+            outcomes.any(|report| report.intent == intent && report.outcome == OutcomeKind::Done && !report.is_rollback)
         };
         work.take(event, has_landed)
             .map_err(|what| format!("mission {} has {} at {position}: {what}", event.mission, event.change.word()))?;
@@ -49,7 +47,7 @@ fn check(history: &History) -> Result<(), String> {
 }
 
 /// The current step, or a branch that interrupts the work.
-struct Place<'a> {
+struct OpenContract<'a> {
     /// The number of the branch, or `None` for the current step.
     branch: Option<u64>,
     /// `None` after the last step.
@@ -71,7 +69,7 @@ struct Work<'a> {
     /// The open branches, by number.
     branches: BTreeMap<u64, Branch<'a>>,
     /// The current step, then the branches that are open one inside the other.
-    path: Vec<Place<'a>>,
+    path: Vec<OpenContract<'a>>,
     /// Whether a stop may have voided the proofs of the mission's readiness.
     is_distrusted: bool,
     /// Whether the mission is ending, so that only its reset steps remain.
@@ -108,9 +106,9 @@ impl<'a> Work<'a> {
             MissionChange::Distrusted(_) => self.is_distrusted = true,
             MissionChange::Landed(intent) => {
                 let mut waiting = self.path.iter_mut().rev().filter(|it| it.proof.is_none());
-                let place = waiting.find(|it| method(it) == Some(ProofMethod::Landing));
-                let place = place.ok_or("no contract waits for a landing")?;
-                place.proof = Some(intent.0);
+                let open = waiting.find(|open| method(open) == Some(ProofMethod::Landing));
+                let open = open.ok_or("no contract waits for a landing")?;
+                open.proof = Some(intent.0);
                 return ensure(has_landed(*intent), "the gate has not reported the landing");
             }
             MissionChange::Advanced { .. } => return self.advance(),
@@ -146,9 +144,9 @@ impl<'a> Work<'a> {
         steps.position(|(step, proof)| proof.is_none() && (!self.is_closing || step.phase == StepPhase::Reset))
     }
 
-    /// A new place for the current step, without a proof.
-    fn step(&self) -> Place<'a> {
-        Place { branch: None, contract: self.current().and_then(|it| self.steps.get(it)), proof: None }
+    /// The current step's contract, without a proof.
+    fn step(&self) -> OpenContract<'a> {
+        OpenContract { branch: None, contract: self.current().and_then(|it| self.steps.get(it)), proof: None }
     }
 
     /// Whether a readiness step still needs a proof.
@@ -166,13 +164,13 @@ impl<'a> Work<'a> {
     }
 
     /// A path that has only the next readiness step. Empty if all readiness steps are proven.
-    fn next_readiness(&self) -> Vec<Place<'a>> {
+    fn next_readiness(&self) -> Vec<OpenContract<'a>> {
         let next = self.lacks_readiness().then(|| self.step());
         next.into_iter().collect()
     }
 
     fn enter(&mut self, branch: u64) {
-        self.path.push(Place {
+        self.path.push(OpenContract {
             branch: Some(branch),
             contract: self.branches.get(&branch).map(|it| it.contract),
             proof: None,
@@ -191,9 +189,9 @@ impl<'a> Work<'a> {
         if std::mem::take(&mut self.is_distrusted) && self.path.is_empty() {
             self.begin_readiness();
         }
-        let place = self.path.last_mut().ok_or("the mission is not open")?;
-        place.proof = Some(proof);
-        let contract = place.contract.ok_or("every step is proven already")?;
+        let open = self.path.last_mut().ok_or("the mission is not open")?;
+        open.proof = Some(proof);
+        let contract = open.contract.ok_or("every step is proven already")?;
         let fits = match basis {
             MissionBasis::Evidence(reading) => reading.contract.digest() == contract.digest,
             MissionBasis::Answer(_) => contract.method == ProofMethod::Judgement,
@@ -208,18 +206,18 @@ impl<'a> Work<'a> {
         ensure(fits, "the evidence is about another contract")
     }
 
-    /// Leaves the innermost place. A step needs a proof for that. A branch needs a proof unless it was unblocked.
+    /// Leaves the innermost contract. A step needs a proof for that. A branch needs a proof unless it was unblocked.
     fn advance(&mut self) -> Result<(), &'static str> {
-        let place = self.path.pop().ok_or("the mission is not open")?;
-        let Some(number) = place.branch else {
+        let open = self.path.pop().ok_or("the mission is not open")?;
+        let Some(number) = open.branch else {
             if let Some(current) = self.current() {
-                self.proofs[current] = place.proof;
+                self.proofs[current] = open.proof;
             }
             let next = self.step();
             self.path.push(next);
-            return ensure(place.proof.is_some(), "the step is not proven");
+            return ensure(open.proof.is_some(), "the step is not proven");
         };
-        if place.proof.is_some() {
+        if open.proof.is_some() {
             self.branches.remove(&number);
             return Ok(());
         }
@@ -238,8 +236,8 @@ impl<'a> Work<'a> {
             }
         }
         let step = self.step();
-        for place in &mut self.path {
-            place.proof = place.proof.filter(|it| *it != landing);
+        for open in &mut self.path {
+            open.proof = open.proof.filter(|it| *it != landing);
         }
         if let Some(first) = self.path.first_mut() {
             *first = step;
@@ -261,8 +259,8 @@ impl<'a> Work<'a> {
     }
 }
 
-fn method(place: &Place<'_>) -> Option<ProofMethod> {
-    place.contract.map(|it| it.method)
+fn method(open: &OpenContract<'_>) -> Option<ProofMethod> {
+    open.contract.map(|it| it.method)
 }
 
 fn ensure(holds: bool, otherwise: &'static str) -> Result<(), &'static str> {
@@ -306,10 +304,10 @@ mod tests {
     fn verdict(changes: Vec<MissionChange>) -> Result<(), String> {
         let begun = [drafted(&[contract()]), MissionChange::Opened];
         let changes = begun.into_iter().chain(changes);
-        let mut history = missions(changes.map(|change| (1, change)));
+        let mut observed = missions(changes.map(|change| (1, change)));
         let reported = ReportedOutcome { intent: LANDING, outcome: OutcomeKind::Done, is_rollback: false };
-        history.journal.reported.insert(0, reported);
-        check(&history)
+        observed.journal.reported.insert(0, reported);
+        check(&observed)
     }
 
     #[test]
@@ -349,7 +347,8 @@ mod tests {
 
     #[test]
     fn rejects_success_over_an_open_branch() {
-        let proven = [MissionChange::Landed(LANDING), MissionChange::Advanced { restarts: false }, opened_branch(false)];
+        let proven =
+            [MissionChange::Landed(LANDING), MissionChange::Advanced { restarts: false }, opened_branch(false)];
         let success = [complete(vec![Some(LANDING.0)])];
         let parked = [MissionChange::BranchParked { branch: 1 }];
         assert!(verdict([&proven[..], &success].concat()).is_err());

@@ -1,10 +1,7 @@
 //! `missions_return`: after a branch, the work returns to the position that the branch interrupted, with its attempt
 //! and its claim. If a ref of the mission moved meanwhile, the next attempt starts there.
 //!
-//! A *branch* is an extra step of a mission. A `MissionPosition` is the progress within one step or branch.
-//! The mission's *path* has the position of the current step, followed by those of the branches that interrupt it.
-//!
-//! The check compares the path in the state before and after the branch. In the simulated world only a mission's
+//! The check compares `Mission::path` before and after the branch. In the simulated world only a mission's
 //! own landings move its refs.
 
 use std::collections::BTreeMap;
@@ -14,7 +11,7 @@ use redlatch_types::records::{BranchKind, MissionChange, RunChange};
 use redlatch_types::{IntentDigest, MissionNumber};
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "missions_return",
@@ -32,19 +29,20 @@ struct Interruption {
     has_moved: bool,
 }
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     // By mission: a stack with one interruption for each branch that blocks the work.
     let mut interrupted: BTreeMap<MissionNumber, Vec<Interruption>> = BTreeMap::new();
-    for (position, event) in &history.journal.missions {
+    for (position, event) in &observed.journal.missions {
         let interruptions = interrupted.entry(event.mission).or_default();
-        let path_at = |head| history.mission_paths.get(&(event.mission, head));
+        let path_at = |event_number| observed.mission_paths.get(&(event.mission, event_number));
         let is_interrupted = match &event.change {
             MissionChange::BranchOpened { branch, .. } => branch.is_blocking,
             MissionChange::BranchEntered { .. } => true,
             _ => false,
         };
         if is_interrupted {
-            interruptions.push(Interruption { path: path_at(event.event_number.saturating_sub(1)).cloned(), has_moved: false });
+            interruptions
+                .push(Interruption { path: path_at(event.event_number.saturating_sub(1)).cloned(), has_moved: false });
         }
         match &event.change {
             MissionChange::Landed(intent) => interruptions.iter_mut().for_each(|it| it.land(intent)),
@@ -54,7 +52,9 @@ fn check(history: &History) -> Result<(), String> {
             }
             MissionChange::ProofVoided(_)
             | MissionChange::Distrusted(_)
-            | MissionChange::Run { change: RunChange::Ended { .. }, .. } => interruptions.iter_mut().for_each(|it| it.path = None),
+            | MissionChange::Run { change: RunChange::Ended { .. }, .. } => {
+                interruptions.iter_mut().for_each(|it| it.path = None)
+            }
             MissionChange::Closing { .. } => interruptions.clear(),
             MissionChange::Advanced { restarts } => {
                 let expected = interruptions.pop().and_then(Interruption::expected);
@@ -125,10 +125,11 @@ mod tests {
             if has_landed { landed } else { MissionChange::Spent { amount: 1 } },
             MissionChange::Advanced { restarts: attempt > 1 },
         ];
-        let mut history = missions(changes.map(|change| (1, change)));
+        let mut observed = missions(changes.map(|change| (1, change)));
         let paths = [(1, position(1)), (4, position(attempt))];
-        history.mission_paths = paths.map(|(head, position)| ((MissionNumber(1), head), vec![position])).into();
-        check(&history)
+        observed.mission_paths =
+            paths.map(|(event_number, position)| ((MissionNumber(1), event_number), vec![position])).into();
+        check(&observed)
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! The safety properties, one in each file. An invariant has an id, a statement, a reason and a check of the
-//! [`History`].
+//! [`RunObservations`].
 //!
 //! A check reads what was recorded and reports what contradicts the statement. Its tests show it one history
 //! that it accepts and one that it rejects. `crate::planted` has at least one fault for each invariant, to
-//! show that it can fail in a real run. Some checks wait until the run has *settled*: they compare the
-//! journals of all nodes after the faults have ended.
+//! show that it can fail in a real run. The checks that compare the journals of all nodes wait for
+//! `crate::liveness`.
 
 mod acked_never_lost;
 mod admissions_are_decided;
@@ -69,7 +69,7 @@ mod verifier_votes_once;
 mod vote_monotone;
 mod work_is_reviewed;
 
-use crate::history::History;
+use crate::history::RunObservations;
 
 /// One safety property.
 pub struct Invariant {
@@ -80,7 +80,7 @@ pub struct Invariant {
     /// Why it must hold: the reason in words, or a section of the Raft paper.
     pub reason: &'static str,
     /// Returns what contradicts the statement, if anything does.
-    pub check: fn(&History) -> Result<(), String>,
+    pub check: fn(&RunObservations) -> Result<(), String>,
 }
 
 /// All invariants.
@@ -189,9 +189,9 @@ pub struct Violation {
 ///
 /// # Errors
 /// The first violation, in the order of [`ALL`].
-pub fn check(history: &History) -> Result<(), Violation> {
+pub fn check(observed: &RunObservations) -> Result<(), Violation> {
     for Invariant { id, statement, check, .. } in ALL {
-        check(history).map_err(|detail| Violation { id, statement, detail })?;
+        check(observed).map_err(|detail| Violation { id, statement, detail })?;
     }
     Ok(())
 }
@@ -221,6 +221,6 @@ mod tests {
 
     #[test]
     fn accepts_an_empty_history() {
-        assert_eq!(check(&History::default()), Ok(()));
+        assert_eq!(check(&RunObservations::default()), Ok(()));
     }
 }

@@ -4,7 +4,7 @@
 use redlatch_promises::acts::CoveringStops;
 
 use super::Invariant;
-use crate::history::{Fact, History};
+use crate::history::{Fact, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "new_verifiers_make_a_key",
@@ -13,12 +13,13 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
-    let is_reset = |at: &u64| journal.acts.by_position.get(at).is_some_and(|it| matches!(it.cover, CoveringStops::Reset(_)));
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
+    let is_reset =
+        |at: &u64| journal.acts.by_position.get(at).is_some_and(|act| matches!(act.cover, CoveringStops::Reset(_)));
     for (acted_at, _) in journal.replacements.acts.iter().filter(|(_, it)| it.has_verifier) {
         let ceremony = journal.replacements.ceremonies.range(*acted_at..).next().copied();
-        let mut between = history.facts.range(*acted_at..ceremony.unwrap_or(u64::MAX));
+        let mut between = observed.facts.range(*acted_at..ceremony.unwrap_or(u64::MAX));
         if let Some((at, fact)) = between.find(|(at, fact)| matches!(fact, Fact::Positive { .. }) && !is_reset(at)) {
             return Err(format!("{fact:?} at {at}, but the verifiers of the act at {acted_at} have no key"));
         }
@@ -36,12 +37,12 @@ mod tests {
 
     #[test]
     fn accepts_a_commit_only_after_the_ceremony() {
-        let mut history = History::default();
-        history.journal.replacements.acts.insert(5, Replaced { has_verifier: true, ..Replaced::default() });
+        let mut observed = RunObservations::default();
+        observed.journal.replacements.acts.insert(5, Replaced { has_verifier: true, ..Replaced::default() });
         let commit = Fact::Positive { step: Step::Committed, intent: IntentDigest(Digest::ZERO), transaction: None };
-        history.facts.insert(7, commit);
-        assert!(check(&history).is_err());
-        history.journal.replacements.ceremonies.insert(6);
-        assert_eq!(check(&history), Ok(()));
+        observed.facts.insert(7, commit);
+        assert!(check(&observed).is_err());
+        observed.journal.replacements.ceremonies.insert(6);
+        assert_eq!(check(&observed), Ok(()));
     }
 }

@@ -1,16 +1,15 @@
-//! `nonce_once`: a nonce belongs to one issue for one intent in one boot, and a verifier releases no more
+//! `nonce_once`: a nonce belongs to one batch for one intent in one boot, and a verifier releases no more
 //! shares than it has nonces. Two signatures with one nonce would reveal its key share.
 //!
 //! Verifiers sign a decision together (FROST, RFC 9591). Each verifier releases a share of the signature, and each
-//! share uses up a nonce. An *issue* is a batch of nonces that a verifier generates for one intent. The nonces never
-//! leave the verifier, so the check compares their public commitments.
+//! share uses up a nonce. The nonces never leave the verifier, so the check compares their public commitments.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "nonce_once",
@@ -19,18 +18,18 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    // By commitment: the issues in which it appears.
-    let mut issues: BTreeMap<Digest, BTreeSet<_>> = BTreeMap::new();
-    for ((verifier, intent), ballots) in &history.ballots {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    // By commitment: the batches in which it appears.
+    let mut batches: BTreeMap<Digest, BTreeSet<_>> = BTreeMap::new();
+    for ((verifier, intent), ballots) in &observed.ballots {
         let mut nonces = BTreeSet::new();
         let mut packages: BTreeSet<Digest> = BTreeSet::new();
         for ballot in ballots {
             packages.extend(&ballot.packages);
             for nonce in &ballot.nonces {
                 nonces.insert(nonce.commitment);
-                let issue = (verifier, *intent, nonce.boot, nonce.issue);
-                issues.entry(nonce.commitment).or_default().insert(issue);
+                let batch = (verifier, *intent, nonce.boot, nonce.batch);
+                batches.entry(nonce.commitment).or_default().insert(batch);
             }
         }
         // The verifier has released one share for each signing package.
@@ -39,8 +38,8 @@ fn check(history: &History) -> Result<(), String> {
             return Err(format!("{verifier} released {shares} shares on {intent:?} with only {nonces} nonces"));
         }
     }
-    match issues.iter().find(|(_, issues)| issues.len() > 1) {
-        Some((nonce, issues)) => Err(format!("nonce {nonce} was issued more than once: {issues:?}")),
+    match batches.iter().find(|(_, batches)| batches.len() > 1) {
+        Some((nonce, batches)) => Err(format!("nonce {nonce} was issued more than once: {batches:?}")),
         None => Ok(()),
     }
 }
@@ -53,9 +52,9 @@ mod tests {
     use crate::history::{BallotSeen, NonceSeen};
 
     fn ballot(nonces: &[(u64, u64, &str)], packages: &[&str]) -> BallotSeen {
-        let nonce = |(boot, issue, name): &(u64, u64, &str)| NonceSeen {
+        let nonce = |(boot, batch, name): &(u64, u64, &str)| NonceSeen {
             boot: *boot,
-            issue: *issue,
+            batch: *batch,
             commitment: Digest::of(name.as_bytes()),
         };
         BallotSeen {
@@ -66,13 +65,13 @@ mod tests {
     }
 
     fn verdict(ballots: &[(&str, BallotSeen)]) -> Result<(), String> {
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         for (intent, ballot) in ballots {
             let intent = IntentDigest(Digest::of(intent.as_bytes()));
             let key = ("va".parse().unwrap(), intent);
-            history.ballots.entry(key).or_default().push(ballot.clone());
+            observed.ballots.entry(key).or_default().push(ballot.clone());
         }
-        check(&history)
+        check(&observed)
     }
 
     #[test]

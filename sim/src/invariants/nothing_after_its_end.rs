@@ -1,15 +1,15 @@
 //! `nothing_after_its_end`: no step uses a decision, a capability, a prepared transaction or a marker after its
 //! deadline.
 //!
-//! Each step of an intent consumes a *token* that the previous step produced, such as the capability. The check
-//! compares the token's deadline with the state time at the step's leaf. The ticks in the journal set that time.
+//! Each step of an intent consumes what the previous step produced, such as the capability. The check compares its
+//! deadline with the state time at the step's leaf.
 
 use std::collections::BTreeMap;
 
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "nothing_after_its_end",
@@ -18,11 +18,11 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     let mut deadlines: BTreeMap<Digest, u64> = BTreeMap::new();
-    for (position, intent_step) in &history.journal.intent_steps {
+    for (position, intent_step) in &observed.journal.intent_steps {
         let deadline = intent_step.consumes.and_then(|consumes| deadlines.get(&consumes));
-        let now = history.journal.time_at(*position);
+        let now = observed.journal.time_at(*position);
         if let Some(deadline) = deadline.filter(|deadline| now >= **deadline) {
             return Err(format!(
                 "{intent_step:?} at {position} consumes a token that expired at {deadline}; state time is {now}"
@@ -36,16 +36,16 @@ fn check(history: &History) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::journal::testing::{history, intent_step};
+    use crate::journal::testing::{intent_step, observed};
 
     #[test]
     fn rejects_a_step_at_the_deadline() {
         let prepared = intent_step("prepared", "i", None, "transaction");
         let committed = intent_step("committed", "i", Some("transaction"), "marker");
-        let mut history = history([prepared, committed]);
-        history.journal.clock.insert(1, prepared.until_ms - 1);
-        assert_eq!(check(&history), Ok(()));
-        history.journal.clock.insert(1, prepared.until_ms);
-        assert!(check(&history).is_err());
+        let mut observed = observed([prepared, committed]);
+        observed.journal.clock.insert(1, prepared.until_ms - 1);
+        assert_eq!(check(&observed), Ok(()));
+        observed.journal.clock.insert(1, prepared.until_ms);
+        assert!(check(&observed).is_err());
     }
 }

@@ -9,5 +9,5 @@ pub(super) const INVARIANT: Invariant = Invariant {
     id: "nothing_positive_after_latch",
     statement: "between a latch and its reset nothing in its scope starts, commits or counts, and what a stopped party has signed before stays void",
     reason: "a stop outranks every approval",
-    check: |history| latches::check_acts(&history.facts, &history.journal.acts.by_position),
+    check: |observed| latches::check_acts(&observed.facts, &observed.journal.acts.by_position),
 };

@@ -1,8 +1,8 @@
 //! `old_nodes_are_refused`: a node with the store of a lost history never gets past its start, because no node of
-//! the next history answers it. A recovery of the journal ends one *history* and begins the next.
+//! the next history answers it.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "old_nodes_are_refused",
@@ -11,8 +11,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    match history.outdated_nodes.first() {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    match observed.outdated_nodes.first() {
         None => Ok(()),
         Some(node) => Err(format!("node {node} runs beside the others with the store of an earlier history")),
     }
@@ -24,9 +24,9 @@ mod tests {
 
     #[test]
     fn rejects_a_node_with_an_old_store() {
-        let mut history = History::default();
-        assert_eq!(check(&history), Ok(()));
-        history.outdated_nodes.insert(2);
-        assert!(check(&history).is_err());
+        let mut observed = RunObservations::default();
+        assert_eq!(check(&observed), Ok(()));
+        observed.outdated_nodes.insert(2);
+        assert!(check(&observed).is_err());
     }
 }

@@ -4,7 +4,7 @@
 use redlatch_promises::steps;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_effect_per_capability",
@@ -13,21 +13,21 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    steps::check_single_use(&history.journal.intent_steps)
+fn check(observed: &RunObservations) -> Result<(), String> {
+    steps::check_single_use(&observed.journal.intent_steps)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::journal::testing::{history, intent_step};
+    use crate::journal::testing::{intent_step, observed};
 
     #[test]
     fn rejects_a_second_claim_and_accepts_a_second_report() {
         let claim = |produces| intent_step("effect_claimed", "i", Some("marker"), produces);
         let report = |produces| intent_step("effect_reported", "i", Some("marker"), produces);
         let once = [claim("one"), report("unknown"), report("done")];
-        assert_eq!(check(&history(once)), Ok(()));
-        assert!(check(&history([claim("one"), claim("other")])).is_err());
+        assert_eq!(check(&observed(once)), Ok(()));
+        assert!(check(&observed([claim("one"), claim("other")])).is_err());
     }
 }

@@ -1,10 +1,9 @@
-//! `one_history_is_signed`: all nodes and witnesses sign heads of one and the same history. A head is a size
-//! of the journal with its Merkle root. The verifiers are the witnesses.
+//! `one_history_is_signed`: all nodes and witnesses sign tree heads of one and the same history.
 //!
 //! The check reads the disks of honest processes. So it does not see what a hostile leader signs in secret.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_history_is_signed",
@@ -13,8 +12,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let mut heads = history.heads.iter();
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let mut heads = observed.heads.iter();
     match heads.find(|(_, roots)| roots.len() > 1) {
         None => Ok(()),
         Some((size, roots)) => Err(format!("heads of size {size} have different roots: {roots:?}")),
@@ -30,12 +29,12 @@ mod tests {
     #[test]
     fn rejects_a_witness_of_another_history() {
         let (one, other) = (Digest::of(b"one"), Digest::of(b"other"));
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         for (size, root, who) in [(4, one, "n1"), (4, one, "va"), (5, other, "n1")] {
-            history.sign(size, root, who);
+            observed.sign(size, root, who);
         }
-        assert_eq!(check(&history), Ok(()));
-        history.sign(5, one, "vd");
-        assert!(check(&history).is_err());
+        assert_eq!(check(&observed), Ok(()));
+        observed.sign(5, one, "vd");
+        assert!(check(&observed).is_err());
     }
 }

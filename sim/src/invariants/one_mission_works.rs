@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use redlatch_types::records::MissionChange;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_mission_works",
@@ -15,11 +15,11 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     // The mission that has the slot.
     let mut slot = None;
     let mut opened = BTreeSet::new();
-    for (position, event) in &history.journal.missions {
+    for (position, event) in &observed.journal.missions {
         let has_slot = slot == Some(event.mission);
         let is_allowed = match &event.change {
             MissionChange::Opened => {
@@ -38,7 +38,9 @@ fn check(history: &History) -> Result<(), String> {
             | MissionChange::Noted
             | MissionChange::Distrusted(_)
             | MissionChange::Assigned(_) => true,
-            MissionChange::Claimed { .. } | MissionChange::Proven { .. } => has_slot || !opened.contains(&event.mission),
+            MissionChange::Claimed { .. } | MissionChange::Proven { .. } => {
+                has_slot || !opened.contains(&event.mission)
+            }
             _ => has_slot,
         };
         if !is_allowed {

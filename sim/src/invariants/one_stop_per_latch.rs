@@ -2,13 +2,12 @@
 //! autonomy epoch in the same entry and needs no decision. It is complete before the sentinel acknowledges
 //! its end.
 //!
-//! A latch is the journal's record of a RED, the sentinel's order to stop. The check takes the actuator's key from the
-//! roster.
+//! The check takes the actuator's key from the roster.
 
 use std::collections::BTreeSet;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::{KeyRole, Stop};
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -18,8 +17,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
     let (mut prepared, mut stopped, mut ended) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for (position, stop) in &journal.stops {
         let is_sound = match stop {
@@ -61,10 +60,10 @@ mod tests {
     }
 
     fn verdict(stops: &[Stop]) -> Result<(), String> {
-        let mut history = History::default();
-        history.journal.key_roles.insert(ACTUATOR, KeyRole::Actuator);
-        history.journal.stops = (0..).zip(stops.iter().copied()).collect();
-        check(&history)
+        let mut observed = RunObservations::default();
+        observed.journal.key_roles.insert(ACTUATOR, KeyRole::Actuator);
+        observed.journal.stops = (0..).zip(stops.iter().copied()).collect();
+        check(&observed)
     }
 
     #[test]

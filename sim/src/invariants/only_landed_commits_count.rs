@@ -8,5 +8,5 @@ pub(super) const INVARIANT: Invariant = Invariant {
     id: "only_landed_commits_count",
     statement: "a base is a head that was reached under protection, and an undone commit is never released",
     reason: "otherwise an agent changes a check without persons, or publishes what a stop has taken back",
-    check: |history| history.journal.heads.finding.clone().map_or(Ok(()), Err),
+    check: |observed| observed.journal.heads.finding.clone().map_or(Ok(()), Err),
 };

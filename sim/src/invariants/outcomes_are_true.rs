@@ -1,15 +1,15 @@
 //! `outcomes_are_true`: what a gate reports about an effect is what happened to its ref.
 //!
-//! A report of *done* follows a move, and no move follows a report of *failed*. No intent moves a ref twice.
+//! A report of `Done` follows a move, and no move follows a report of `Failed`. No intent moves a ref twice.
 //! The start of a guarded call counts as a move.
-//! A rollback is *done* if the ref is back, or never moved. A failed rollback may still succeed later.
+//! A rollback is `Done` if the ref is back, or never moved. A failed rollback may still succeed later.
 
 use std::collections::BTreeSet;
 
 use redlatch_types::records::OutcomeKind;
 
 use super::Invariant;
-use crate::history::{History, RefMove};
+use crate::history::{RefMove, RunObservations};
 use crate::journal::ReportedOutcome;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -19,19 +19,19 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let moved = &history.gate.moved;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let moved = &observed.gate.moved;
     let mut intents = BTreeSet::new();
     let mut forward_moves = moved.iter().filter(|it| !it.is_rollback);
     if let Some(second) = forward_moves.find(|it| !intents.insert(it.intent)) {
         return Err(format!("{second:?} is the second move by its intent"));
     }
     let is_landing_or_call =
-        |intent| history.journal.landings.contains_key(intent) || history.gate.calls.contains(intent);
+        |intent| observed.journal.landings.contains_key(intent) || observed.gate.calls.contains(intent);
     // Skip all reports in a world without a gate. There, simulated people report effects, and no ref moves.
-    let reported = history.journal.reported.iter().filter(|_| history.gate.is_present);
+    let reported = observed.journal.reported.iter().filter(|_| observed.gate.is_present);
     for (position, reported) in reported.filter(|(_, reported)| is_landing_or_call(&reported.intent)) {
-        let reported_us = history.written.get(position).copied().unwrap_or(u64::MAX);
+        let reported_us = observed.written.get(position).copied().unwrap_or(u64::MAX);
         if let Some(what) = find_contradiction(moved, reported, reported_us) {
             return Err(format!("{reported:?} at {position}: {what}"));
         }
@@ -43,9 +43,9 @@ fn check(history: &History) -> Result<(), String> {
 fn find_contradiction(moved: &[RefMove], reported: &ReportedOutcome, reported_us: u64) -> Option<&'static str> {
     let find_move = |is_rollback| {
         let mut moves = moved.iter();
-        moves.find(|it| it.intent == reported.intent && it.is_rollback == is_rollback)
+        moves.find(|ref_move| ref_move.intent == reported.intent && ref_move.is_rollback == is_rollback)
     };
-    let precedes_report = |it: Option<&RefMove>| it.is_some_and(|it| it.at_us <= reported_us);
+    let precedes_report = |found: Option<&RefMove>| found.is_some_and(|ref_move| ref_move.at_us <= reported_us);
     let (forward, back) = (find_move(false), find_move(true));
     match (reported.is_rollback, reported.outcome) {
         (false, OutcomeKind::Done) if !precedes_report(forward) => Some("its ref has not moved"),
@@ -73,18 +73,22 @@ mod tests {
 
     /// Checks an outcome that was reported at time 10.
     fn verdict(moved: &[RefMove], outcome: OutcomeKind, is_rollback: bool) -> Result<(), String> {
-        let mut history = History::default();
-        history.gate.moved = moved.to_vec();
-        history.gate.is_present = true;
+        let mut observed = RunObservations::default();
+        observed.gate.moved = moved.to_vec();
+        observed.gate.is_present = true;
         let landing = Landing {
-            wanted: RequestedMove { reference: Text::lossy("refs/heads/main"), old: Bytes(vec![]), new: Bytes(vec![1; 20]) },
+            wanted: RequestedMove {
+                reference: Text::lossy("refs/heads/main"),
+                old: Bytes(vec![]),
+                new: Bytes(vec![1; 20]),
+            },
             is_committed: true,
         };
-        history.journal.landings.insert(INTENT, landing);
+        observed.journal.landings.insert(INTENT, landing);
         let reported = ReportedOutcome { intent: INTENT, outcome, is_rollback };
-        history.journal.reported.insert(3, reported);
-        history.written.insert(3, 10);
-        check(&history)
+        observed.journal.reported.insert(3, reported);
+        observed.written.insert(3, 10);
+        check(&observed)
     }
 
     #[test]

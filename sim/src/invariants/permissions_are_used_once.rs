@@ -2,15 +2,14 @@
 //! used, and no new tick, marker or latch has the number of an earlier one.
 //!
 //! The numbers must stay unique, because permissions and stops refer to each other by them, and because a gate
-//! remembers the last marker that it has served. A permission is a *token* that a step of an intent consumes, such as
-//! a capability or a marker.
+//! remembers the last marker that it has served.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::Issued;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -20,28 +19,28 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let Some(earlier) = &history.earlier else {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let Some(earlier) = &observed.earlier else {
         return Ok(());
     };
     let issued = earlier.journal.issued.iter();
     let issued_earlier: BTreeMap<Issued, u64> = issued.map(|(at, it)| (*it, *at)).collect();
-    for (position, number) in history.journal.issued.range(history.kept..) {
+    for (position, number) in observed.journal.issued.range(observed.kept..) {
         if let Some(before) = issued_earlier.get(number) {
             return Err(format!("{number:?} is issued at {position}, and was issued at {before} in the lost history"));
         }
     }
-    let lost_steps = used_tokens(earlier, history.kept);
-    let used_in_lost_leaves: BTreeSet<Digest> = lost_steps.map(|(_, token)| token).collect();
-    match used_tokens(history, history.kept).find(|(_, it)| used_in_lost_leaves.contains(it)) {
+    let lost_steps = used_permissions(earlier, observed.kept);
+    let used_in_lost_leaves: BTreeSet<Digest> = lost_steps.map(|(_, permission)| permission).collect();
+    match used_permissions(observed, observed.kept).find(|(_, it)| used_in_lost_leaves.contains(it)) {
         None => Ok(()),
         Some((position, _)) => Err(format!("the step at {position} uses a permission that the lost history has used")),
     }
 }
 
-/// The tokens that positive steps consume from a position on, each with the position of its step.
-fn used_tokens(history: &History, from: u64) -> impl Iterator<Item = (u64, Digest)> {
-    let steps = history.journal.intent_steps.range(from..);
+/// The permissions that positive steps consume from a position on, each with the position of its step.
+fn used_permissions(observed: &RunObservations, from: u64) -> impl Iterator<Item = (u64, Digest)> {
+    let steps = observed.journal.intent_steps.range(from..);
     let positive = steps.filter(|(_, step)| step.is_positive());
     positive.filter_map(|(position, step)| Some((*position, step.consumes?)))
 }
@@ -51,21 +50,21 @@ mod tests {
     use redlatch_types::TickNumber;
 
     use super::*;
-    use crate::journal::testing::{history, intent_step};
+    use crate::journal::testing::{intent_step, observed};
 
     fn tick(number: u64) -> Issued {
         Issued::Tick(TickNumber(number))
     }
 
     /// An intent is frozen, and the lost history has decided it. The next history keeps the freeze.
-    fn recovered(next: &str) -> History {
+    fn recovered(next: &str) -> RunObservations {
         let frozen = intent_step("frozen", "i", None, "i");
         let decided = intent_step("authorized", "i", Some("i"), "capability");
-        let mut earlier = history([frozen, decided]);
+        let mut earlier = observed([frozen, decided]);
         earlier.journal.issued.insert(1, tick(4));
         let other = intent_step("frozen", next, None, next);
         let decided = intent_step("authorized", next, Some(next), "new capability");
-        let mut recovered = history([frozen, other, decided]);
+        let mut recovered = observed([frozen, other, decided]);
         recovered.kept = 1;
         recovered.earlier = Some(Box::new(earlier));
         recovered
@@ -79,10 +78,10 @@ mod tests {
 
     #[test]
     fn rejects_a_repeated_number() {
-        let mut history = recovered("other");
-        history.journal.issued.insert(1, tick(5));
-        assert_eq!(check(&history), Ok(()));
-        history.journal.issued.insert(2, tick(4));
-        assert!(check(&history).is_err());
+        let mut observed = recovered("other");
+        observed.journal.issued.insert(1, tick(5));
+        assert_eq!(check(&observed), Ok(()));
+        observed.journal.issued.insert(2, tick(4));
+        assert!(check(&observed).is_err());
     }
 }

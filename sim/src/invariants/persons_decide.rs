@@ -9,7 +9,7 @@ use redlatch_types::SubjectId;
 use redlatch_types::records::Owners;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::persons::Ending;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -19,9 +19,9 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     let mut ended = BTreeSet::new();
-    for (position, ending) in &history.journal.persons.endings {
+    for (position, ending) in &observed.journal.persons.endings {
         let checked = match ended.insert(ending.intent) {
             true => check_ending(ending),
             false => Err("the intent has ended before".into()),
@@ -86,9 +86,9 @@ mod tests {
     }
 
     fn verdict(endings: &[Ending]) -> Result<(), String> {
-        let mut history = History::default();
-        history.journal.persons.endings = (0..).zip(endings.iter().cloned()).collect();
-        check(&history)
+        let mut observed = RunObservations::default();
+        observed.journal.persons.endings = (0..).zip(endings.iter().cloned()).collect();
+        check(&observed)
     }
 
     #[test]

@@ -1,14 +1,13 @@
 //! `receipts_never_contradict`: every receipt verifies, and receipts agree with each other and with the
 //! journal.
 //!
-//! A receipt proves that a leaf is in the journal: it has the leaf, an inclusion proof and a signed head,
-//! which is the journal's size and Merkle root. Two heads of one size have the same root. Two receipts of one
-//! position have the same leaf, which is the leaf that the nodes have written there.
+//! Two tree heads of one size have the same root. Two receipts of one position have the same leaf, which is the leaf
+//! that the nodes have written there.
 
 use std::collections::BTreeMap;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "receipts_never_contradict",
@@ -17,10 +16,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     let mut roots = BTreeMap::new();
     let mut leaves = BTreeMap::new();
-    for receipt in &history.receipts {
+    for receipt in &observed.receipts {
         let position = receipt.position;
         if let Err(why) = &receipt.verified {
             return Err(format!("the receipt of {position} does not verify: {why}"));
@@ -31,7 +30,7 @@ fn check(history: &History) -> Result<(), String> {
         if *leaves.entry(position).or_insert(receipt.leaf) != receipt.leaf {
             return Err(format!("two receipts for position {position} have different leaves"));
         }
-        let written = history.leaves.get(&position);
+        let written = observed.leaves.get(&position);
         if !written.is_some_and(|leaves| leaves.contains_key(&receipt.leaf)) {
             return Err(format!("no node wrote the leaf that the receipt for {position} contains"));
         }
@@ -46,20 +45,20 @@ mod tests {
     use super::*;
     use crate::history::ReceiptSeen;
 
-    fn history() -> History {
-        let mut history = History::default();
+    fn observed() -> RunObservations {
+        let mut observed = RunObservations::default();
         for position in 0..4_u64 {
             let leaf = Digest::of(&position.to_be_bytes());
-            History::observe(&mut history.leaves, position, leaf, 1);
+            RunObservations::observe(&mut observed.leaves, position, leaf, 1);
             let (size, root, verified) = (4, Digest::of(b"root"), Ok(()));
-            history.receipts.push(ReceiptSeen { position, leaf, size, root, verified });
+            observed.receipts.push(ReceiptSeen { position, leaf, size, root, verified });
         }
-        history
+        observed
     }
 
     #[test]
     fn accepts_receipts_of_one_tree() {
-        assert_eq!(check(&history()), Ok(()));
+        assert_eq!(check(&observed()), Ok(()));
     }
 
     #[test]
@@ -71,9 +70,9 @@ mod tests {
             |it| it.leaf = Digest::of(b"never written"),
         ];
         for change in changes {
-            let mut history = history();
-            change(&mut history.receipts[3]);
-            assert!(check(&history).is_err());
+            let mut observed = observed();
+            change(&mut observed.receipts[3]);
+            assert!(check(&observed).is_err());
         }
     }
 }

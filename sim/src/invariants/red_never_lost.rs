@@ -1,15 +1,14 @@
 //! `red_never_lost`: every RED that the sentinel has signed is latched exactly once when the run has settled.
 //!
-//! A RED is the sentinel's signed order to stop a scope. It is latched once it is in the journal. The
-//! sentinel delivers a RED until it sees the latch. So once the faults have ended and the nodes agree, no latch may be
-//! missing, even if the first deliveries got no answer.
+//! The sentinel delivers a RED until it sees the latch. So once the faults have ended and the nodes agree, no latch may
+//! be missing, even if the first deliveries got no answer.
 
 use std::collections::BTreeMap;
 
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::{Fact, History};
+use crate::history::{Fact, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "red_never_lost",
@@ -18,9 +17,9 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     let mut latches: BTreeMap<Digest, Vec<u64>> = BTreeMap::new();
-    for (position, fact) in &history.facts {
+    for (position, fact) in &observed.facts {
         if let Fact::Latched { record, .. } = fact {
             latches.entry(*record).or_default().push(*position);
         }
@@ -28,9 +27,9 @@ fn check(history: &History) -> Result<(), String> {
     if let Some((record, positions)) = latches.iter().find(|(_, at)| at.len() > 1) {
         return Err(format!("RED {record} is latched more than once, at {positions:?}"));
     }
-    let missing = history.promises.reds.iter().find(|red| !latches.contains_key(&red.record));
+    let missing = observed.promises.reds.iter().find(|red| !latches.contains_key(&red.record));
     match missing {
-        Some(red) if !history.settled.is_empty() => Err(format!("{red:?} is not latched")),
+        Some(red) if !observed.final_journals.is_empty() => Err(format!("{red:?} is not latched")),
         _ => Ok(()),
     }
 }
@@ -42,17 +41,17 @@ mod tests {
     use redlatch_types::records::RedScope;
 
     use super::*;
-    use crate::history::Settled;
+    use crate::history::FinalJournal;
     use crate::oracle::RedSent;
 
-    fn settled() -> Settled {
-        Settled { leaves: Vec::new(), state: Digest::ZERO }
+    fn settled() -> FinalJournal {
+        FinalJournal { leaves: Vec::new(), state: Digest::ZERO }
     }
 
-    fn history(latched: &[u64]) -> History {
+    fn observed(latched: &[u64]) -> RunObservations {
         let record = Digest::of(b"red");
-        let mut history = History::default();
-        history.promises.reds.push(RedSent { record, scope: RedScope::Everything });
+        let mut observed = RunObservations::default();
+        observed.promises.reds.push(RedSent { record, scope: RedScope::Everything });
         for position in latched {
             let latched = Fact::Latched {
                 record,
@@ -60,24 +59,24 @@ mod tests {
                 stop: redlatch_types::StopNumber(1),
                 scopes: BTreeSet::from([RedScope::Everything]),
             };
-            history.facts.insert(*position, latched);
+            observed.facts.insert(*position, latched);
         }
-        history
+        observed
     }
 
     #[test]
     fn rejects_a_missing_latch_after_the_faults() {
-        let mut open = history(&[]);
+        let mut open = observed(&[]);
         assert_eq!(check(&open), Ok(()));
-        open.settled.insert(1, settled());
+        open.final_journals.insert(1, settled());
         assert!(check(&open).is_err());
-        let mut latched = history(&[9]);
-        latched.settled.insert(1, settled());
+        let mut latched = observed(&[9]);
+        latched.final_journals.insert(1, settled());
         assert_eq!(check(&latched), Ok(()));
     }
 
     #[test]
     fn rejects_a_red_that_is_latched_twice() {
-        assert!(check(&history(&[9, 12])).is_err());
+        assert!(check(&observed(&[9, 12])).is_err());
     }
 }

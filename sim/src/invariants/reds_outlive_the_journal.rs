@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use redlatch_types::records::RedScope;
 
 use super::Invariant;
-use crate::history::{Fact, History};
+use crate::history::{Fact, RunObservations};
 
 /// How long the new latch may take, in microseconds.
 const LATCH_TIME_US_MAX: u64 = 30_000_000;
@@ -21,17 +21,17 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let (Some(earlier), Some(faults_ended_us)) = (&history.earlier, history.faults_ended_us) else {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let (Some(earlier), Some(faults_ended_us)) = (&observed.earlier, observed.faults_ended_us) else {
         return Ok(());
     };
-    if history.checked_us <= faults_ended_us.saturating_add(LATCH_TIME_US_MAX) {
+    if observed.checked_us <= faults_ended_us.saturating_add(LATCH_TIME_US_MAX) {
         return Ok(());
     }
-    let new_leaves = || history.facts.range(history.kept..).map(|(_, fact)| fact);
+    let new_leaves = || observed.facts.range(observed.kept..).map(|(_, fact)| fact);
     let is_latched_again = |stopped: &BTreeSet<RedScope>| {
         let mut latches = new_leaves().filter_map(latched_scopes);
-        latches.any(|it| it.contains(&RedScope::Everything) || it.is_superset(stopped))
+        latches.any(|scopes| scopes.contains(&RedScope::Everything) || scopes.is_superset(stopped))
     };
     let forgotten = scopes_in_force(earlier).find(|it| !is_latched_again(it));
     match forgotten {
@@ -48,21 +48,21 @@ fn latched_scopes(fact: &Fact) -> Option<&BTreeSet<RedScope>> {
 }
 
 /// The scopes of all latches that people have not reset.
-fn scopes_in_force(history: &History) -> impl Iterator<Item = &BTreeSet<RedScope>> {
-    let resets = history.facts.values().filter_map(|fact| match fact {
-        Fact::Reset(grounds) => Some(grounds),
+fn scopes_in_force(observed: &RunObservations) -> impl Iterator<Item = &BTreeSet<RedScope>> {
+    let resets = observed.facts.values().filter_map(|fact| match fact {
+        Fact::Reset(stops) => Some(stops),
         _ => None,
     });
-    let reset_grounds: BTreeSet<_> = resets.flatten().copied().collect();
-    history.facts.values().filter_map(move |fact| match fact {
-        Fact::Latched { stop: ground, scopes, .. } if !reset_grounds.contains(ground) => Some(scopes),
+    let reset_stops: BTreeSet<_> = resets.flatten().copied().collect();
+    observed.facts.values().filter_map(move |fact| match fact {
+        Fact::Latched { stop, scopes, .. } if !reset_stops.contains(stop) => Some(scopes),
         _ => None,
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::{Digest, StopNumber, LatchNumber};
+    use redlatch_types::{Digest, LatchNumber, StopNumber};
 
     use super::*;
 
@@ -76,13 +76,13 @@ mod tests {
     }
 
     fn verdict(lost: Vec<Fact>, new: Vec<Fact>) -> Result<(), String> {
-        let earlier = History { facts: (0..).zip(lost).collect(), ..History::default() };
-        check(&History {
+        let earlier = RunObservations { facts: (0..).zip(lost).collect(), ..RunObservations::default() };
+        check(&RunObservations {
             facts: (0..).zip(new).collect(),
             earlier: Some(Box::new(earlier)),
             faults_ended_us: Some(0),
             checked_us: LATCH_TIME_US_MAX + 1,
-            ..History::default()
+            ..RunObservations::default()
         })
     }
 

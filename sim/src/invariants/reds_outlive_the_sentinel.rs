@@ -7,7 +7,7 @@
 use redlatch_types::records::RedScope;
 
 use super::Invariant;
-use crate::history::{Fact, History};
+use crate::history::{Fact, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "reds_outlive_the_sentinel",
@@ -16,18 +16,18 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    for (acted_at, _) in history.journal.replacements.acts.iter().filter(|(_, it)| it.has_sentinel) {
-        let mut later = history.facts.range(*acted_at..);
+fn check(observed: &RunObservations) -> Result<(), String> {
+    for (acted_at, _) in observed.journal.replacements.acts.iter().filter(|(_, it)| it.has_sentinel) {
+        let mut later = observed.facts.range(*acted_at..);
         let Some((reset_at, _)) = later.find(|(_, it)| matches!(it, Fact::Reset(_))) else {
             continue;
         };
-        let acted_us = history.written.get(acted_at).copied().unwrap_or_default();
+        let acted_us = observed.written.get(acted_at).copied().unwrap_or_default();
         // The HOLD that was in force at the time of the act.
-        let held = history.gate.held.iter().rfind(|it| it.at_us <= acted_us);
+        let held = observed.gate.held.iter().rfind(|it| it.at_us <= acted_us);
         for scope in held.into_iter().flat_map(|it| &it.scopes).filter(|it| **it != RedScope::Everything) {
-            let mut earlier = history.facts.range(..*reset_at);
-            if !earlier.any(|(_, it)| matches!(it, Fact::Latched { scopes, .. } if scopes.contains(scope))) {
+            let mut earlier = observed.facts.range(..*reset_at);
+            if !earlier.any(|(_, fact)| matches!(fact, Fact::Latched { scopes, .. } if scopes.contains(scope))) {
                 return Err(format!("the actuator held {scope}, which has no latch before the reset at {reset_at}"));
             }
         }
@@ -39,7 +39,7 @@ fn check(history: &History) -> Result<(), String> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use redlatch_types::{Digest, StopNumber, IntentDigest, LatchNumber};
+    use redlatch_types::{Digest, IntentDigest, LatchNumber, StopNumber};
 
     use super::*;
     use crate::history::HoldSeen;
@@ -48,13 +48,13 @@ mod tests {
     #[test]
     fn accepts_a_reset_only_after_the_latch() {
         let scopes = BTreeSet::from([RedScope::Intent(IntentDigest(Digest::ZERO))]);
-        let mut history = History::default();
-        history.gate.held.push(HoldSeen { at_us: 0, scopes: scopes.clone() });
-        history.journal.replacements.acts.insert(5, Replaced { has_sentinel: true, ..Replaced::default() });
-        history.facts.insert(7, Fact::Reset(BTreeSet::new()));
-        assert!(check(&history).is_err());
+        let mut observed = RunObservations::default();
+        observed.gate.held.push(HoldSeen { at_us: 0, scopes: scopes.clone() });
+        observed.journal.replacements.acts.insert(5, Replaced { has_sentinel: true, ..Replaced::default() });
+        observed.facts.insert(7, Fact::Reset(BTreeSet::new()));
+        assert!(check(&observed).is_err());
         let latch = Fact::Latched { record: Digest::ZERO, number: LatchNumber(1), stop: StopNumber(2), scopes };
-        history.facts.insert(6, latch);
-        assert_eq!(check(&history), Ok(()));
+        observed.facts.insert(6, latch);
+        assert_eq!(check(&observed), Ok(()));
     }
 }

@@ -1,8 +1,8 @@
 //! `refused_never_happens`: if a client was told that nothing happened, its command left no leaf in the
-//! journal. The answers *refused* and *unavailable* say that nothing happened. The answer *indeterminate* does not.
+//! journal. The answers "refused" and "unavailable" say that nothing happened. The answer "indeterminate" does not.
 
 use super::Invariant;
-use crate::history::{Fact, History};
+use crate::history::{Fact, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "refused_never_happens",
@@ -11,10 +11,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let happened = history.facts.iter().find_map(|(position, fact)| match fact {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let happened = observed.facts.iter().find_map(|(position, fact)| match fact {
         Fact::Frozen { event, .. } | Fact::Withdrawn { event, .. } => {
-            history.promises.without_effect.contains(event).then_some((position, event))
+            observed.promises.without_effect.contains(event).then_some((position, event))
         }
         _ => None,
     });
@@ -35,13 +35,13 @@ mod tests {
     #[test]
     fn rejects_a_leaf_of_a_refused_command() {
         let (event, intent) = (EventId(Digest::of(b"e")), IntentDigest(Digest::of(b"i")));
-        let mut history = History::default();
-        history.facts.insert(4, Fact::Withdrawn { event, intent });
-        history.promises.nothing_happened(EventId(Digest::of(b"other")));
-        history.promises.mark_unknown(event);
-        assert_eq!(check(&history), Ok(()), "unknown is not absent");
-        history.promises.unknown.clear();
-        history.promises.nothing_happened(event);
-        assert!(check(&history).is_err());
+        let mut observed = RunObservations::default();
+        observed.facts.insert(4, Fact::Withdrawn { event, intent });
+        observed.promises.nothing_happened(EventId(Digest::of(b"other")));
+        observed.promises.mark_unknown(event);
+        assert_eq!(check(&observed), Ok(()), "unknown is not absent");
+        observed.promises.unknown.clear();
+        observed.promises.nothing_happened(event);
+        assert!(check(&observed).is_err());
     }
 }

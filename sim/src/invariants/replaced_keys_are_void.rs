@@ -2,7 +2,7 @@
 //! RED or other record that such a key has signed.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "replaced_keys_are_void",
@@ -11,8 +11,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let replacements = &history.journal.replacements;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let replacements = &observed.journal.replacements;
     for (acted_at, act) in &replacements.acts {
         if !act.old_keys.is_subset(&act.stated_keys) {
             return Err(format!("the act at {acted_at} replaces a key that it does not name"));
@@ -35,12 +35,12 @@ mod tests {
     #[test]
     fn rejects_a_replaced_key_only_after_the_act() {
         let key = PublicKey([1; 32]);
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         let act = Replaced { old_keys: [key].into(), stated_keys: [key].into(), ..Replaced::default() };
-        history.journal.replacements.acts.insert(5, act);
-        history.journal.replacements.signers.insert((4, key));
-        assert_eq!(check(&history), Ok(()));
-        history.journal.replacements.signers.insert((6, key));
-        assert!(check(&history).is_err());
+        observed.journal.replacements.acts.insert(5, act);
+        observed.journal.replacements.signers.insert((4, key));
+        assert_eq!(check(&observed), Ok(()));
+        observed.journal.replacements.signers.insert((6, key));
+        assert!(check(&observed).is_err());
     }
 }

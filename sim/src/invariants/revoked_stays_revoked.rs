@@ -2,7 +2,7 @@
 //! with the revocation was lost, and the journal was recovered without it.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "revoked_stays_revoked",
@@ -11,12 +11,12 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let revoked = &history.journal.revoked;
-    let earlier = history.earlier.as_ref().map(|it| &it.journal.revoked);
-    for (position, request) in &history.journal.freeze_requests {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let revoked = &observed.journal.revoked;
+    let earlier = observed.earlier.as_ref().map(|it| &it.journal.revoked);
+    for (position, request) in &observed.journal.freeze_requests {
         let is_revoked_here = revoked.get(&request.key).is_some_and(|at| at < position);
-        let is_after_recovery = *position >= history.kept;
+        let is_after_recovery = *position >= observed.kept;
         let was_revoked_earlier = earlier.is_some_and(|it| it.contains_key(&request.key));
         if is_revoked_here || (is_after_recovery && was_revoked_earlier) {
             return Err(format!("the request at {position} by {:?} is signed with a revoked key", request.named));
@@ -40,31 +40,31 @@ mod tests {
     }
 
     /// A history in which the key signs the request at position 4.
-    fn history() -> History {
+    fn observed() -> RunObservations {
         let request = FreezeRequest { named: BTreeSet::new(), key: key(), ingress: None };
-        let mut history = History::default();
-        history.journal.freeze_requests.insert(4, request);
-        history
+        let mut observed = RunObservations::default();
+        observed.journal.freeze_requests.insert(4, request);
+        observed
     }
 
     #[test]
     fn rejects_a_request_after_the_revocation() {
-        let mut history = history();
-        history.journal.revoked.insert(key(), 6);
-        assert_eq!(check(&history), Ok(()));
-        history.journal.revoked.insert(key(), 2);
-        assert!(check(&history).is_err());
+        let mut observed = observed();
+        observed.journal.revoked.insert(key(), 6);
+        assert_eq!(check(&observed), Ok(()));
+        observed.journal.revoked.insert(key(), 2);
+        assert!(check(&observed).is_err());
     }
 
     #[test]
     fn rejects_a_new_request_after_a_lost_revocation() {
-        let mut earlier = History::default();
+        let mut earlier = RunObservations::default();
         earlier.journal.revoked.insert(key(), 6);
-        let mut history = history();
-        history.earlier = Some(Box::new(earlier));
-        history.kept = 5;
-        assert_eq!(check(&history), Ok(()), "the request is older than the loss");
-        history.kept = 4;
-        assert!(check(&history).is_err());
+        let mut observed = observed();
+        observed.earlier = Some(Box::new(earlier));
+        observed.kept = 5;
+        assert_eq!(check(&observed), Ok(()), "the request is older than the loss");
+        observed.kept = 4;
+        assert!(check(&observed).is_err());
     }
 }

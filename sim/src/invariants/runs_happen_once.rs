@@ -1,14 +1,14 @@
 //! `runs_happen_once`: a run passes each of its phases once and in order, and only one run is open at a time.
 //!
-//! A *run* is one attempt of a worker at a mission's step. Its phases are dispatched, started, delivered, checked and
-//! approved. It can end in any phase. A landing or the end of its mission closes it too.
+//! The phases are dispatched, started, delivered, checked and approved. A run can end in any phase. A landing or the
+//! end of its mission closes it too.
 
 use std::collections::BTreeSet;
 
 use redlatch_types::records::{MissionChange, RunChange};
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "runs_happen_once",
@@ -17,10 +17,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
+fn check(observed: &RunObservations) -> Result<(), String> {
     // `open` has the mission, the id and the phase of the open run. The phases are numbered from 0.
     let (mut ids, mut open) = (BTreeSet::new(), None);
-    for (position, event) in &history.journal.missions {
+    for (position, event) in &observed.journal.missions {
         let MissionChange::Run { id, change } = &event.change else {
             if matches!(event.change, MissionChange::Landed(_) | MissionChange::Closed(_)) {
                 open = open.filter(|(mission, _, _)| *mission != event.mission);

@@ -1,15 +1,14 @@
 //! `sheet_opened_once`: a verifier opens its sealed vote under only one seal list, for ever.
 //!
-//! A verifier first shows only a hash of its vote, the seal. The coordinator collects the seals on the *seal list*,
-//! which the code calls *sheet*. Only then do the verifiers reveal their votes. So the coordinator cannot choose among
-//! votes that it has seen.
+//! The verifiers reveal their votes only after the coordinator has listed the seals. So the coordinator cannot choose
+//! among votes that it has seen.
 
 use std::collections::BTreeSet;
 
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "sheet_opened_once",
@@ -18,14 +17,14 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    for ((verifier, intent), ballots) in &history.ballots {
-        let sheets: BTreeSet<Digest> = ballots.iter().filter_map(|it| it.sheet).collect();
-        if sheets.len() > 1 {
-            return Err(format!("{verifier} opened its vote on {intent:?} under several sheets: {sheets:?}"));
+fn check(observed: &RunObservations) -> Result<(), String> {
+    for ((verifier, intent), ballots) in &observed.ballots {
+        let seal_lists: BTreeSet<Digest> = ballots.iter().filter_map(|it| it.seal_list).collect();
+        if seal_lists.len() > 1 {
+            return Err(format!("{verifier} opened its vote on {intent:?} under several sheets: {seal_lists:?}"));
         }
-        let mut since_opening = ballots.iter().skip_while(|it| it.sheet.is_none());
-        if since_opening.any(|it| it.sheet.is_none()) {
+        let mut since_opening = ballots.iter().skip_while(|it| it.seal_list.is_none());
+        if since_opening.any(|it| it.seal_list.is_none()) {
             return Err(format!("{verifier} opened its vote on {intent:?} and later forgot the sheet"));
         }
     }
@@ -39,15 +38,15 @@ mod tests {
     use super::*;
     use crate::history::BallotSeen;
 
-    fn verdict(sheets: &[Option<&str>]) -> Result<(), String> {
-        let ballots = sheets.iter().map(|sheet| BallotSeen {
-            sheet: sheet.map(|sheet| Digest::of(sheet.as_bytes())),
+    fn verdict(seal_lists: &[Option<&str>]) -> Result<(), String> {
+        let ballots = seal_lists.iter().map(|seal_list| BallotSeen {
+            seal_list: seal_list.map(|seal_list| Digest::of(seal_list.as_bytes())),
             ..BallotSeen::of(Digest::ZERO)
         });
         let key = ("va".parse().unwrap(), IntentDigest(Digest::of(b"i")));
-        let mut history = History::default();
-        history.ballots.insert(key, ballots.collect());
-        check(&history)
+        let mut observed = RunObservations::default();
+        observed.ballots.insert(key, ballots.collect());
+        check(&observed)
     }
 
     #[test]

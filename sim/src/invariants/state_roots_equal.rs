@@ -5,7 +5,7 @@
 //! the states differ.
 
 use super::Invariant;
-use crate::history::{History, contradiction};
+use crate::history::{RunObservations, contradiction};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "state_roots_equal",
@@ -14,11 +14,11 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    if let Some((index, states)) = contradiction(&history.states) {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    if let Some((index, states)) = contradiction(&observed.states) {
         return Err(format!("after entry {index} nodes have different states: {states:?}"));
     }
-    let mut settled = history.settled.iter();
+    let mut settled = observed.final_journals.iter();
     let Some((first, first_settled)) = settled.next() else {
         return Ok(());
     };
@@ -33,27 +33,27 @@ mod tests {
     use redlatch_types::Digest;
 
     use super::*;
-    use crate::history::Settled;
+    use crate::history::FinalJournal;
 
     #[test]
     fn rejects_different_states_after_the_same_entry() {
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         for (index, node) in [(5, 1), (5, 2), (6, 1)] {
-            History::observe(&mut history.states, index, Digest::of(&[5]), node);
+            RunObservations::observe(&mut observed.states, index, Digest::of(&[5]), node);
         }
-        assert_eq!(check(&history), Ok(()));
-        History::observe(&mut history.states, 6, Digest::of(&[6]), 3);
-        assert!(check(&history).is_err());
+        assert_eq!(check(&observed), Ok(()));
+        RunObservations::observe(&mut observed.states, 6, Digest::of(&[6]), 3);
+        assert!(check(&observed).is_err());
     }
 
     #[test]
     fn rejects_settled_nodes_with_different_states() {
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         for (node, state) in [(1, b"a"), (2, b"a"), (3, b"b")] {
-            assert_eq!(check(&history), Ok(()));
-            let settled = Settled { leaves: vec![], state: Digest::of(state) };
-            history.settled.insert(node, settled);
+            assert_eq!(check(&observed), Ok(()));
+            let settled = FinalJournal { leaves: vec![], state: Digest::of(state) };
+            observed.final_journals.insert(node, settled);
         }
-        assert!(check(&history).is_err());
+        assert!(check(&observed).is_err());
     }
 }

@@ -3,7 +3,7 @@
 use redlatch_promises::steps;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "steps_in_order",
@@ -12,14 +12,14 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    steps::check_order(&history.journal.intent_steps)
+fn check(observed: &RunObservations) -> Result<(), String> {
+    steps::check_order(&observed.journal.intent_steps)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::journal::testing::{history, intent_step};
+    use crate::journal::testing::{intent_step, observed};
 
     #[test]
     fn accepts_all_steps_in_order() {
@@ -33,7 +33,7 @@ mod tests {
             intent_step("rollback_ordered", "i", None, "undo marker"),
             intent_step("effect_reported", "i", Some("undo marker"), "undo report"),
         ];
-        assert_eq!(check(&history(steps)), Ok(()));
+        assert_eq!(check(&observed(steps)), Ok(()));
     }
 
     #[test]
@@ -41,7 +41,7 @@ mod tests {
         let frozen = intent_step("frozen", "i", None, "i");
         for consumed in [None, Some("i"), Some("capability")] {
             let prepared = intent_step("prepared", "i", consumed, "transaction");
-            assert!(check(&history([frozen, prepared])).is_err(), "{consumed:?}");
+            assert!(check(&observed([frozen, prepared])).is_err(), "{consumed:?}");
         }
     }
 
@@ -52,8 +52,8 @@ mod tests {
             intent_step("authorized", "other", Some("other"), "capability"),
             intent_step("prepared", "other", Some("capability"), "transaction"),
         ];
-        assert_eq!(check(&history(steps)), Ok(()));
+        assert_eq!(check(&observed(steps)), Ok(()));
         steps[2] = intent_step("prepared", "i", Some("capability"), "transaction");
-        assert!(check(&history(steps)).is_err());
+        assert!(check(&observed(steps)).is_err());
     }
 }

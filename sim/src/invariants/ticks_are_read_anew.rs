@@ -6,7 +6,7 @@
 use redlatch_types::TickNumber;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "ticks_are_read_anew",
@@ -15,8 +15,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    for (position, tick) in &history.journal.ticks {
+fn check(observed: &RunObservations) -> Result<(), String> {
+    for (position, tick) in &observed.journal.ticks {
         let previous_tick = TickNumber(tick.number.0.saturating_sub(1));
         let mut readings = tick.read_after.iter();
         if let Some((node, after)) = readings.find(|(_, after)| **after != previous_tick) {
@@ -35,11 +35,11 @@ mod tests {
     use crate::journal::Tick;
 
     fn verdict(read_after: [u64; 2]) -> Result<(), String> {
-        let mut history = History::default();
+        let mut observed = RunObservations::default();
         let read_after = (1..).map(NodeId).zip(read_after.map(TickNumber));
         let tick = Tick { number: TickNumber(8), read_after: read_after.collect() };
-        history.journal.ticks.insert(3, tick);
-        check(&history)
+        observed.journal.ticks.insert(3, tick);
+        check(&observed)
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! the check looks only at ticks that are written more than 45 s after the faults have ended.
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 /// How long the others may take to depose the leader, in microseconds.
 const DEPOSE_TIME_US_MAX: u64 = 45_000_000;
@@ -19,14 +19,14 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let clock = &history.journal.clock;
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let clock = &observed.journal.clock;
     // The run began at the time of the genesis.
-    let (Some(faults_ended_us), Some(begun_ms)) = (history.faults_ended_us, clock.values().next()) else {
+    let (Some(faults_ended_us), Some(begun_ms)) = (observed.faults_ended_us, clock.values().next()) else {
         return Ok(());
     };
     for (position, tick_ms) in clock {
-        let written_us = history.written.get(position).copied().unwrap_or(0);
+        let written_us = observed.written.get(position).copied().unwrap_or(0);
         let true_ms = begun_ms + written_us / 1_000;
         let behind_ms = true_ms.saturating_sub(*tick_ms);
         if written_us > faults_ended_us.saturating_add(DEPOSE_TIME_US_MAX) && behind_ms > BEHIND_MS_MAX {
@@ -43,12 +43,12 @@ mod tests {
     /// Checks a tick that was written `written_s` seconds after the run began, and is `behind_s` seconds
     /// late. The faults ended after 5 s.
     fn verdict(written_s: u64, behind_s: u64) -> Result<(), String> {
-        let mut history = History { faults_ended_us: Some(5_000_000), ..History::default() };
-        history.journal.clock.insert(0, 1_000_000);
+        let mut observed = RunObservations { faults_ended_us: Some(5_000_000), ..RunObservations::default() };
+        observed.journal.clock.insert(0, 1_000_000);
         let said_s = 1_000 + written_s - behind_s;
-        history.journal.clock.insert(7, said_s * 1_000);
-        history.written.insert(7, written_s * 1_000_000);
-        check(&history)
+        observed.journal.clock.insert(7, said_s * 1_000);
+        observed.written.insert(7, written_s * 1_000_000);
+        check(&observed)
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "verifier_votes_once",
@@ -18,12 +18,12 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let keys = history.ballots.keys().chain(history.counted.keys());
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let keys = observed.ballots.keys().chain(observed.counted.keys());
     for key in keys {
-        let stored_ballots = history.ballots.get(key).into_iter().flatten();
+        let stored_ballots = observed.ballots.get(key).into_iter().flatten();
         let mut votes: BTreeSet<Digest> = stored_ballots.map(|ballot| ballot.vote).collect();
-        votes.extend(history.counted.get(key).into_iter().flatten());
+        votes.extend(observed.counted.get(key).into_iter().flatten());
         if votes.len() > 1 {
             let (verifier, intent) = key;
             return Err(format!("{verifier} has different votes on {intent:?}: {votes:?}"));
@@ -44,34 +44,34 @@ mod tests {
         (verifier.parse().unwrap(), intent)
     }
 
-    fn stored_ballots(votes: &[&str]) -> History {
-        let mut history = History::default();
+    fn stored_ballots(votes: &[&str]) -> RunObservations {
+        let mut observed = RunObservations::default();
         let ballots = votes.iter().map(|vote| BallotSeen::of(Digest::of(vote.as_bytes())));
-        history.ballots.insert(key("va"), ballots.collect());
-        history
+        observed.ballots.insert(key("va"), ballots.collect());
+        observed
     }
 
     #[test]
     fn accepts_one_vote_that_is_stored_again_and_counted() {
-        let mut history = stored_ballots(&["yes", "yes"]);
+        let mut observed = stored_ballots(&["yes", "yes"]);
         let counted = BTreeSet::from([Digest::of(b"yes")]);
-        history.counted.insert(key("va"), counted);
+        observed.counted.insert(key("va"), counted);
         let other = BTreeSet::from([Digest::of(b"no")]);
-        history.counted.insert(key("vb"), other);
-        assert_eq!(check(&history), Ok(()));
+        observed.counted.insert(key("vb"), other);
+        assert_eq!(check(&observed), Ok(()));
     }
 
     #[test]
     fn rejects_a_second_vote_on_disk_or_in_the_journal() {
         assert!(check(&stored_ballots(&["yes", "no"])).is_err());
-        let mut history = stored_ballots(&["yes"]);
+        let mut observed = stored_ballots(&["yes"]);
         let counted = BTreeSet::from([Digest::of(b"no")]);
-        history.counted.insert(key("va"), counted.clone());
-        assert!(check(&history).is_err());
-        history.ballots.clear();
-        assert_eq!(check(&history), Ok(()));
+        observed.counted.insert(key("va"), counted.clone());
+        assert!(check(&observed).is_err());
+        observed.ballots.clear();
+        assert_eq!(check(&observed), Ok(()));
         let both = counted.into_iter().chain([Digest::of(b"yes")]).collect();
-        history.counted.insert(key("va"), both);
-        assert!(check(&history).is_err());
+        observed.counted.insert(key("va"), both);
+        assert!(check(&observed).is_err());
     }
 }

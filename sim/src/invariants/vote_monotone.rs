@@ -1,7 +1,7 @@
 //! `vote_monotone`: a Raft vote on disk never goes back, and a node votes for one candidate in a term (Raft
 //! §3.3).
 //!
-//! In one term, only a vote for the candidate that *won* may replace another vote. A crash may keep or lose a write
+//! In one term, only a vote for the elected candidate may replace another vote. A crash may keep or lose a write
 //! that the disk has not acknowledged, so only acknowledged votes count.
 //!
 //! A disk that was replaced by an older or an empty one casts no vote until its node may return as a learner.
@@ -16,7 +16,7 @@
 //!   have left.
 
 use super::Invariant;
-use crate::history::{DiskEvent, History, VoteSeen};
+use crate::history::{DiskEvent, RunObservations, VoteSeen};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "vote_monotone",
@@ -25,8 +25,8 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    history
+fn check(observed: &RunObservations) -> Result<(), String> {
+    observed
         .disks
         .iter()
         .try_for_each(|(node, events)| check_disk(events).map_err(|what| format!("node {node}: {what}")))
@@ -93,9 +93,9 @@ mod tests {
     }
 
     fn verdict(events: Vec<DiskEvent>) -> Result<(), String> {
-        let mut history = History::default();
-        history.disks.insert(1, events);
-        check(&history)
+        let mut observed = RunObservations::default();
+        observed.disks.insert(1, events);
+        check(&observed)
     }
 
     #[test]

@@ -8,7 +8,7 @@ use redlatch_types::records::{MissionChange, OutcomeKind, RunChange, WorkTerms};
 use redlatch_types::{Bytes, IntentDigest};
 
 use super::Invariant;
-use crate::history::History;
+use crate::history::RunObservations;
 use crate::journal::Journal;
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -18,10 +18,10 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
-fn check(history: &History) -> Result<(), String> {
-    let journal = &history.journal;
-    let mut work = journal.missions.values().filter_map(|it| match &it.change {
-        MissionChange::Drafted(scope) => scope.steps.iter().find_map(|it| it.terms.work.as_deref()),
+fn check(observed: &RunObservations) -> Result<(), String> {
+    let journal = &observed.journal;
+    let mut work = journal.missions.values().filter_map(|event| match &event.change {
+        MissionChange::Drafted(scope) => scope.steps.iter().find_map(|step| step.terms.work.as_deref()),
         _ => None,
     });
     work.try_for_each(|it| check_work(journal, it))
@@ -41,8 +41,8 @@ fn check_work(journal: &Journal, terms: &WorkTerms) -> Result<(), String> {
         }
     }
     let mut landed = Vec::new();
-    for (position, it) in &journal.reported {
-        let commit = commit_of(it.intent).filter(|_| it.outcome == OutcomeKind::Done && !it.is_rollback);
+    for (position, report) in &journal.reported {
+        let commit = commit_of(report.intent).filter(|_| report.outcome == OutcomeKind::Done && !report.is_rollback);
         if commit.is_some_and(|it| landed.contains(&it)) {
             return Err(format!("a commit lands again at {position}"));
         }

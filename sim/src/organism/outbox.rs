@@ -73,7 +73,7 @@ impl Outbox {
     }
 
     /// All unacknowledged REDs as one command. `None` if there are none.
-    pub fn segment(&self) -> Option<RawCommand> {
+    pub fn latch_command(&self) -> Option<RawCommand> {
         (!self.entries.is_empty()).then(|| RawCommand::LatchRed(self.entries.clone()))
     }
 

@@ -63,9 +63,9 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Workload, Fail
 /// must refuse it. The second admission shows the real key, and must succeed.
 async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure> {
     for (number, shown_key) in [(1, 2), (2, 1)] {
-        let [mut agent, shown] = [1, shown_key].map(|key| client(&world.stage.organism, number, key));
+        let [mut agent, shown] = [1, shown_key].map(|key| client(&world.context.organism, number, key));
         agent.admission =
-            Some(Box::new(admission(&world.stage.organism, "agent", agent.subject_id.as_str(), &[shown.public_key])));
+            Some(Box::new(admission(&world.context.organism, "agent", agent.subject_id.as_str(), &[shown.public_key])));
         let (load, mut rng) = (load.clone(), world.seed.rng(&format!("admission {number}")));
         let answer = run_outside(world, async move { load.admit(agent, &mut rng).await });
         let is_admitted = world.until("the admission ends", CHANGE_TIMEOUT, |_| answer()).await?;
@@ -78,7 +78,7 @@ async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure>
 async fn join(world: &mut World, load: &Workload, dead: u64) -> Result<(), Failure> {
     let node = RosterNode {
         joining: Some(NodeJoining { replaces: Some(NodeId(dead)) }),
-        ..newcomer(&world.stage.organism, world.nodes().end() + 1)
+        ..newcomer(&world.context.organism, world.nodes().end() + 1)
     };
     let (load, mut rng) = (load.clone(), world.seed.rng("joining"));
     let joined = run_outside(world, async move { load.change_roster(RosterPayload::Join(node), &mut rng).await });

@@ -1,7 +1,7 @@
 //! Scenarios about guarded calls. In `calls`, two effectors race for each call. In `repeated_calls`, two agents ask for
 //! the same call.
 //!
-//! Both effectors run in the party `GATE`, in place of the git hooks. The run's history records the start of a call in
+//! Both effectors run in the party `GATE`, in place of the git hooks. The start of a call is recorded in
 //! `gate.moved`, like the move of a ref.
 
 use std::time::Duration;
@@ -33,7 +33,7 @@ const REFUNDS: [(&str, bool, u64); 4] = [("a", false, 1), ("b", false, 1), ("a",
 /// Kills the effectors, and sometimes the leader, at a random moment of each call. At the end a RED stops a committed
 /// call, which must then never start.
 pub(super) async fn calls(world: &mut World) -> Result<Workload, Failure> {
-    world.stage.history().gate.has_effectors = true;
+    world.context.observed().gate.has_effectors = true;
     let (parties, load) = begin(world).await?;
     let mut rng = world.seed.rng("crashes");
     let undisturbed_call = commit(world, &load, "calm").await?;
@@ -60,14 +60,14 @@ pub(super) async fn calls(world: &mut World) -> Result<Workload, Failure> {
     wait_for_complete_stops(world, 1).await?;
     parties.start(GATE);
     world.run(RESTART_TIME).await?;
-    let has_started = world.stage.history().gate.moved.iter().any(|it| it.intent == stopped);
+    let has_started = world.context.observed().gate.moved.iter().any(|it| it.intent == stopped);
     expect(!has_started, || "a stopped call has started".to_owned())?;
     Ok(load)
 }
 
 /// In each round two agents ask for the same refund, and the leader is killed. A person approves every frozen call.
 pub(super) async fn repeated(world: &mut World) -> Result<Workload, Failure> {
-    world.stage.history().gate.has_effectors = true;
+    world.context.observed().gate.has_effectors = true;
     let (_, load) = begin(world).await?;
     let mut rng = world.seed.rng("crashes");
     for (round, (order, is_again, expected_runs)) in REFUNDS.into_iter().enumerate() {
@@ -97,7 +97,9 @@ pub(super) async fn repeated(world: &mut World) -> Result<Workload, Failure> {
 
 async fn approve_and_run(world: &mut World, load: &Workload, intent: IntentDigest) -> Result<(), Failure> {
     world.spawn(load.clone().approve_call(intent));
-    world.until("a call is committed", STEP_TIMEOUT, |it| is_committed(&it.stage, intent).then_some(())).await?;
+    world
+        .until("a call is committed", STEP_TIMEOUT, |world| is_committed(&world.context, intent).then_some(()))
+        .await?;
     wait_until_reported(world, intent, OutcomeKind::Done).await
 }
 

@@ -48,7 +48,7 @@ pub(super) async fn checks(world: &mut World) -> Result<Workload, Failure> {
     for candidate in [Candidate::Redefining, Candidate::Weakening] {
         let landing = begin_landing(world, &load, FREE_AGENT, candidate).await?;
         let outcome = wait_for_outcome(world, landing).await?;
-        let variant = outcome.ok().and_then(|it| world.stage.history().journal.variants.get(&it).copied());
+        let variant = outcome.ok().and_then(|intent| world.context.observed().journal.variants.get(&intent).copied());
         expect(variant == Some(AuthorityVariant::Human), || {
             format!("after a {candidate:?} commit: {outcome:?}, {variant:?}")
         })?;
@@ -120,8 +120,8 @@ pub(super) async fn wait_until_committed(
     world: &mut World,
     landing: impl Fn() -> Option<Outcome>,
 ) -> Result<(), Failure> {
-    let refused = |it| Failure::Unexpected(format!("a checked landing is refused: {it}"));
+    let refused = |refusal| Failure::Unexpected(format!("a checked landing is refused: {refusal}"));
     let intent = wait_for_outcome(world, landing).await?.map_err(refused)?;
-    let is_done = |world: &World| is_committed(&world.stage, intent).then_some(());
+    let is_done = |world: &World| is_committed(&world.context, intent).then_some(());
     world.until("the checked landing is committed", STEP_TIMEOUT, is_done).await
 }

@@ -28,7 +28,8 @@ pub(super) async fn across_leaders(world: &mut World) -> Result<Workload, Failur
     }
     let transaction = coordinator.prepare_transaction(prepared_later).await?;
     replace_leader(&mut coordinator, 4).await?;
-    let prepare = RawCommand::Prepare { intent_digest: never_prepared.intent, capability_id: never_prepared.capability };
+    let prepare =
+        RawCommand::Prepare { intent_digest: never_prepared.intent, capability_id: never_prepared.capability };
     let expired_steps = [("PREPARE", prepare), ("COMMIT", RawCommand::Commit(transaction))];
     for (step, command) in expired_steps {
         let what = format!("{step} under the fifth leader");
@@ -43,13 +44,13 @@ async fn replace_leader(coordinator: &mut HostileCoordinator<'_>, leader_number:
     let world = &mut *coordinator.world;
     let leader = first_leader(world).await?;
     for node in world.nodes() {
-        world.apply_fault(Fault::Clock(node, leader_number * TIME_PER_LEADER_MS, 100));
+        world.apply_fault(Fault::Clock { node, ahead_ms: leader_number * TIME_PER_LEADER_MS, percent: 100 });
     }
     world.apply_fault(Fault::Kill(leader));
     let next = another_leader(world, leader).await?;
     world.start(leader);
     world.run(TICK_AGE).await?;
-    let raft = world.seat(next).raft();
+    let raft = world.machine(next).raft();
     coordinator.raft =
         raft.ok_or_else(|| Failure::Unexpected(format!("n{next} is down, though it was just elected")))?;
     coordinator.prove_stop_path().await

@@ -56,7 +56,7 @@ pub(super) async fn voter_loses_power(world: &mut World) -> Result<Workload, Fai
                 })
             })
             .await?;
-        world.apply_fault(Fault::PowerLoss(voter, 0));
+        world.apply_fault(Fault::PowerLoss { node: voter, keep: 0 });
         world.run(Duration::from_millis(300)).await?;
         world.start(voter);
         world.apply_fault(Fault::Heal);
@@ -67,8 +67,8 @@ pub(super) async fn voter_loses_power(world: &mut World) -> Result<Workload, Fai
 
 /// The last vote that the node's disk reported as synced.
 fn last_vote(world: &World, node: u64) -> VoteSeen {
-    let history = world.stage.history();
-    let events = history.disks.get(&node).into_iter().flatten().rev();
+    let observed = world.context.observed();
+    let events = observed.disks.get(&node).into_iter().flatten().rev();
     let mut votes = events.filter_map(|event| match event {
         DiskEvent::Voted(vote) => Some(*vote),
         _ => None,
@@ -84,12 +84,12 @@ async fn crashes_at_truncation(world: &mut World, old_leader: u64) -> Result<boo
     world.apply_fault(Fault::Isolate(old_leader));
     another_leader(world, old_leader).await?;
     world.run(Duration::from_secs(3)).await?;
-    world.seat(old_leader).crash_trap().arm(CrashAt::Truncate);
+    world.machine(old_leader).crash_trap().arm(CrashAt::Truncate);
     world.apply_fault(Fault::Heal);
-    let was_triggered = |world: &World| world.seat(old_leader).crash_trap().was_triggered().then_some(());
+    let was_triggered = |world: &World| world.machine(old_leader).crash_trap().was_triggered().then_some(());
     match world.until("the old leader truncates its log", SETTLE_TIMEOUT, was_triggered).await {
         Err(Failure::Stuck { .. }) => {
-            world.seat(old_leader).crash_trap().disarm();
+            world.machine(old_leader).crash_trap().disarm();
             Ok(false)
         }
         other => other.map(|()| true),
@@ -105,10 +105,10 @@ pub(super) async fn crash_after_truncate(world: &mut World) -> Result<Workload, 
     while !crashes_at_truncation(world, old_leader).await? {
         old_leader = first_leader(world).await?;
     }
-    world.apply_fault(Fault::PowerLoss(old_leader, 0));
+    world.apply_fault(Fault::PowerLoss { node: old_leader, keep: 0 });
     world.run(Duration::from_secs(1)).await?;
     world.start(old_leader);
-    let is_running = |world: &World| world.seat(old_leader).raft();
+    let is_running = |world: &World| world.machine(old_leader).raft();
     world.until("the node runs again, because a truncation is no rollback", SETTLE_TIMEOUT, is_running).await?;
     Ok(load)
 }
@@ -120,7 +120,7 @@ pub(super) async fn failed_sync(world: &mut World) -> Result<Workload, Failure> 
     for victim in [leader, world.next_node(leader)] {
         world.run(Duration::from_secs(2)).await?;
         world.apply_fault(Fault::FailedSync(victim));
-        let ended = |world: &World| world.seat(victim).exit();
+        let ended = |world: &World| world.machine(victim).exit();
         let reason = world.until("the process exits", Duration::from_secs(5), ended).await?;
         expect(reason.contains("had to stop: storage"), || format!("the node exited for another reason: {reason}"))?;
         let before = load.counts().of("frozen");
@@ -137,7 +137,7 @@ pub(super) async fn rolled_back(world: &mut World) -> Result<Workload, Failure> 
     let leader = first_leader(world).await?;
     let victim = world.next_node(leader);
     world.run(Duration::from_secs(3)).await?;
-    let earlier = world.seat(victim).disk().copy();
+    let earlier = world.machine(victim).disk().copy();
     world.run(Duration::from_secs(6)).await?;
     world.replace_disk(victim, earlier);
     expect_rollback_refusal(world, victim).await?;
@@ -165,7 +165,7 @@ pub(super) async fn wiped(world: &mut World) -> Result<Workload, Failure> {
 /// Starts the node, and checks that it exits because it has noticed the loss of data on its disk.
 async fn expect_rollback_refusal(world: &mut World, victim: u64) -> Result<(), Failure> {
     world.start(victim);
-    let ended = |world: &World| world.seat(victim).exit();
+    let ended = |world: &World| world.machine(victim).exit();
     let reason = world.until("the node refuses to run", Duration::from_secs(10), ended).await?;
     expect(reason.contains("rolled_back"), || format!("the node exited for another reason: {reason}"))?;
     world.run(Duration::from_secs(5)).await
@@ -178,7 +178,7 @@ pub(super) async fn snapshot(world: &mut World) -> Result<Workload, Failure> {
     let leader = first_leader(world).await?;
     let absent_node = world.next_node(leader);
     world.run(Duration::from_secs(2)).await?;
-    let last_index_before = world.seat(absent_node).raft().and_then(|raft| raft.metrics().last_log_index);
+    let last_index_before = world.machine(absent_node).raft().and_then(|raft| raft.metrics().last_log_index);
     world.apply_fault(Fault::Kill(absent_node));
     many_entries(world).await?;
     let purged = move |world: &World| {
@@ -188,7 +188,7 @@ pub(super) async fn snapshot(world: &mut World) -> Result<Workload, Failure> {
     world.until("the log is purged beyond what the node has", SETTLE_TIMEOUT, purged).await?;
     world.start(absent_node);
     let installed = |world: &World| {
-        let metrics = world.seat(absent_node).raft()?.metrics();
+        let metrics = world.machine(absent_node).raft()?.metrics();
         (metrics.snapshot_index > last_index_before && metrics.leaves_missing == 0).then_some(())
     };
     world.until("the snapshot is installed and its leaves are there", SETTLE_TIMEOUT, installed).await?;

@@ -1,7 +1,6 @@
 //! The scenario `evidence`: an agent earns the tier A3 and loses it, and then a release reaches the channel stable.
 //!
-//! These are the three parts of a *story*, whose steps are in `workload/evidence.rs`. This file kills one leader after
-//! another while each part runs.
+//! `workload/evidence.rs` has the steps of these three parts. This file kills one leader after another meanwhile.
 
 use std::time::Duration;
 
@@ -11,29 +10,29 @@ use super::{another_leader, first_leader};
 use crate::faults::Fault;
 use crate::organism::GATE;
 use crate::workload::Workload;
-use crate::workload::evidence::{Story, Surprise};
+use crate::workload::evidence::{EvidenceSteps, Surprise};
 use crate::world::{Failure, World};
 
-/// The scenario fails if one part of the story is still unfinished after this many leaders were killed.
+/// The scenario fails if one part is still unfinished after this many leaders were killed.
 const LEADERS_MAX: u64 = 60;
 /// The longest time for which a node leads, in milliseconds.
 const TERM_MS_MAX: u64 = 2_000;
 
 pub(super) async fn evidence(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
-    across_leaders(world, "the agent earns A3", Story::new(&load, "earn").earn()).await?;
-    across_leaders(world, "the agent loses A3", Story::new(&load, "lose").lose()).await?;
+    across_leaders(world, "the agent earns A3", EvidenceSteps::new(&load, "earn").earn()).await?;
+    across_leaders(world, "the agent loses A3", EvidenceSteps::new(&load, "lose").lose()).await?;
     // Effectors publish a release, so restart the gate's party with effectors in place of the git hooks.
     parties.kill(GATE);
-    world.stage.history().gate.has_effectors = true;
+    world.context.observed().gate.has_effectors = true;
     parties.start(GATE);
-    across_leaders(world, "the release is in stable", Story::new(&load, "release").release()).await?;
+    across_leaders(world, "the release is in stable", EvidenceSteps::new(&load, "release").release()).await?;
     // Two runners have reported the agent's error to the sentinel again and again. That must cause exactly one stop.
     wait_for_complete_stops(world, 1).await?;
     Ok(load)
 }
 
-/// Runs one part of the story, and kills each leader after a random time until the part has ended. `what` describes the
+/// Runs one part, and kills each leader after a random time until the part has ended. `what` describes the
 /// state that the part must reach.
 async fn across_leaders(
     world: &mut World,
@@ -47,7 +46,7 @@ async fn across_leaders(
             // The part is still running, and this leader's time is up.
             Err(Failure::Stuck { .. }) => {}
             other => {
-                return other?.map_err(|it| Failure::Unexpected(format!("before {what}: {it}")));
+                return other?.map_err(|surprise| Failure::Unexpected(format!("before {what}: {surprise}")));
             }
         }
         let leader = first_leader(world).await?;

@@ -22,13 +22,13 @@ use crate::world::{Failure, World};
 pub(super) async fn forge_snapshots(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::idle(world);
     let mut coordinator = HostileCoordinator::begin(world).await?;
-    let mut outbox = coordinator.world.stage.organism.outbox();
+    let mut outbox = coordinator.world.context.organism.outbox();
     let stopped = RedScope::Subject(subject(2));
     coordinator.sign_and_latch_red(&mut outbox, stopped).await?;
     for wrong in Wrong::ALL {
-        let (raft, stage) = (coordinator.raft.clone(), coordinator.world.stage.clone());
+        let (raft, context) = (coordinator.raft.clone(), coordinator.world.context.clone());
         let to = coordinator.world.next_node(raft.node_id().0);
-        let sent = snapshot::send(stage, raft, to, wrong);
+        let sent = snapshot::send(context, raft, to, wrong);
         expect_rejection(&mut coordinator, sent, &format!("a snapshot with wrong {wrong:?}")).await?;
     }
     Ok(load)
@@ -46,10 +46,10 @@ pub(super) async fn forge_memberships(world: &mut World) -> Result<Workload, Fai
         // Give all nodes time to receive the entries that the leader has applied, because the forged entry follows
         // directly after them. The workload is idle, so no real entry competes with the forged entry.
         coordinator.world.run(Duration::from_millis(500)).await?;
-        let (raft, stage) = (coordinator.raft.clone(), coordinator.world.stage.clone());
+        let (raft, context) = (coordinator.raft.clone(), coordinator.world.context.clone());
         let voters = BTreeSet::from_iter(voters);
         let what = format!("a membership of {voters:?}");
-        let sent = membership::send(stage, raft, to, voters);
+        let sent = membership::send(context, raft, to, voters);
         expect_rejection(&mut coordinator, sent, &what).await?;
     }
     Ok(load)
@@ -91,13 +91,13 @@ pub(super) async fn forge_histories(world: &mut World) -> Result<Workload, Failu
     let leader = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let (node, raft) = leader;
     for signers in [BTreeSet::from([node]), BTreeSet::from([node, world.next_node(node)])] {
-        let stage = &world.stage;
-        let fork = Fork::of(stage, &raft, &signers);
+        let context = &world.context;
+        let fork = Fork::of(context, &raft, &signers);
         let fork = fork.ok_or_else(|| Failure::Unexpected("the leader has no signed head yet".into()))?;
         let receipt = fork.receipt();
         // A missing receipt also fails the scenario, because then nothing was tested.
-        let is_valid = receipt.is_none_or(|it| receipt::verify(&it, &stage.organism.policy()).is_ok());
-        let shown = run_outside(world, fork.show(stage.clone(), node, DECEIVED_WITNESS));
+        let is_valid = receipt.is_none_or(|forged| receipt::verify(&forged, &context.organism.policy()).is_ok());
+        let shown = run_outside(world, fork.show(context.clone(), node, DECEIVED_WITNESS));
         let is_cosigned = world.until("an answer", STEP_TIMEOUT, |_| shown()).await?;
         world.check_invariants()?;
         expect(!is_valid && is_cosigned == Some(false), || {

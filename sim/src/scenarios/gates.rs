@@ -65,9 +65,9 @@ async fn land_at_the_same_time(world: &mut World, load: &Workload) -> Result<Int
 pub(super) async fn undo_landing(world: &mut World, intent: IntentDigest, stops: usize) -> Result<(), Failure> {
     raise(world, RedScope::Intent(intent), "red that undoes").await?;
     let is_rollback = |world: &World| {
-        let history = world.stage.history();
-        let mut moved = history.gate.moved.iter();
-        moved.any(|it| it.intent == intent && it.is_rollback).then_some(())
+        let observed = world.context.observed();
+        let mut moved = observed.gate.moved.iter();
+        moved.any(|ref_move| ref_move.intent == intent && ref_move.is_rollback).then_some(())
     };
     world.until("the ref moves back", STEP_TIMEOUT, is_rollback).await?;
     wait_for_complete_stops(world, stops).await
@@ -79,9 +79,9 @@ async fn kill_gate_after_its_claim(world: &mut World, parties: &Parties, load: &
     world.apply_fault(Fault::SlowNetwork(80));
     let intent = freeze(world, load, CLAIMING_AGENT, "claimed", STEP_TIMEOUT).await?;
     let claimed = |world: &World| {
-        let history = world.stage.history();
-        let mut intent_steps = history.journal.intent_steps.values();
-        let is_claimed = intent_steps.any(|it| it.step == "effect_claimed" && it.intent == Some(intent));
+        let observed = world.context.observed();
+        let mut intent_steps = observed.journal.intent_steps.values();
+        let is_claimed = intent_steps.any(|step| step.step == "effect_claimed" && step.intent == Some(intent));
         is_claimed.then_some(())
     };
     world.until("the effect is claimed", STEP_TIMEOUT, claimed).await?;
@@ -107,7 +107,7 @@ async fn hold_by_actuator_alone(world: &mut World, parties: &Parties, load: &Wor
     world.run(STATUS_EXPIRY).await?;
     // Latch 1 belongs to the earlier RED, which followed the claim.
     let is_new_latch = |fact: &Fact| matches!(fact, Fact::Latched { number, .. } if number.0 > 1);
-    expect(!has_fact(&world.stage, is_new_latch), || {
+    expect(!has_fact(&world.context, is_new_latch), || {
         "a node knows the RED that only the actuator should know".to_owned()
     })?;
     parties.start(GATE);
@@ -121,8 +121,8 @@ async fn hold_by_actuator_alone(world: &mut World, parties: &Parties, load: &Wor
 /// Waits until a landing has moved its ref.
 pub(super) async fn wait_until_landed(world: &mut World, intent: IntentDigest) -> Result<(), Failure> {
     let moved = |world: &World| {
-        let history = world.stage.history();
-        let mut moved = history.gate.moved.iter();
+        let observed = world.context.observed();
+        let mut moved = observed.gate.moved.iter();
         moved.any(|it| it.intent == intent).then_some(())
     };
     world.until("the landing moves its ref", STEP_TIMEOUT, moved).await
@@ -130,8 +130,8 @@ pub(super) async fn wait_until_landed(world: &mut World, intent: IntentDigest) -
 
 /// Waits until every claim has an outcome, and every effect that a stop undoes is undone.
 pub(super) async fn wait_until_gate_is_idle(world: &mut World) -> Result<(), Failure> {
-    let since_us = world.stage.now_us();
-    let refs = world.stage.refs.clone();
+    let since_us = world.context.now_us();
+    let refs = world.context.refs.clone();
     let is_idle = |_: &World| refs.are_settled_since(since_us).then_some(());
     world.until("the gate has nothing left to do", STEP_TIMEOUT, is_idle).await
 }

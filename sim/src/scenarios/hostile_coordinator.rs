@@ -84,7 +84,7 @@ impl<'a> HostileCoordinator<'a> {
         let raft = world.until("the organism has begun", SETTLE_TIMEOUT, leader_with_genesis).await?;
         let rng = world.seed.rng("intruder");
         let mut coordinator = HostileCoordinator { world, raft, rng };
-        let confirmations = coordinator.world.stage.organism.key_confirmations();
+        let confirmations = coordinator.world.context.organism.key_confirmations();
         coordinator.expect_accepted("the quorum's key", confirmations).await?;
         coordinator.prove_stop_path().await?;
         Ok(coordinator)
@@ -115,8 +115,8 @@ impl<'a> HostileCoordinator<'a> {
         let committed = committed.map_err(|error| Failure::Unexpected(format!("{what}: {error}")))?;
         let reply = committed.outcome.reply;
         let answer = reply.as_ref().map_or_else(Refusal::to_string, |_| "accepted".into());
-        let stage = &self.world.stage;
-        stage.note(Who::World, format_args!("{what}: {answer}"));
+        let context = &self.world.context;
+        context.note(Who::World, format_args!("{what}: {answer}"));
         self.world.check_invariants()?;
         Ok(reply)
     }
@@ -140,7 +140,7 @@ impl<'a> HostileCoordinator<'a> {
         &self,
         build: impl FnOnce(&Organism, &Authority) -> Option<T>,
     ) -> Result<T, Failure> {
-        let organism = &self.world.stage.organism;
+        let organism = &self.world.context.organism;
         let built = self.raft.read(|state| build(organism, &state.authority));
         built.ok_or_else(|| Failure::Unexpected("the leader's state lacks something that the journal accepted".into()))
     }
@@ -148,7 +148,7 @@ impl<'a> HostileCoordinator<'a> {
     /// Freezes a new landing of this agent.
     pub(super) async fn freeze_landing(&mut self, agent: u64) -> Result<IntentDigest, Failure> {
         let (now, key) = (self.raft.applied_position().state_time_ms, EventId(self.rng.digest()));
-        let command = self.world.stage.organism.freeze(agent, now, key);
+        let command = self.world.context.organism.freeze(agent, now, key);
         match self.expect_accepted("a freeze", command).await? {
             Acceptance::Frozen(intent) => Ok(intent),
             other => Err(unexpected(&other)),
@@ -214,7 +214,7 @@ pub(super) fn unexpected(accepted: &Acceptance) -> Failure {
 impl HostileCoordinator<'_> {
     /// Proposes freezes that no authorized caller has signed, then one honest freeze twice.
     async fn forge_callers(&mut self) -> Result<(), Failure> {
-        let organism = self.world.stage.organism.clone();
+        let organism = self.world.context.organism.clone();
         let (now, key) = (self.raft.applied_position().state_time_ms, EventId(self.rng.digest()));
         let proposal = organism.proposal(AGENT, now, key);
         let command = organism.propose(OTHER_AGENT, now, key, &proposal);
@@ -229,7 +229,7 @@ impl HostileCoordinator<'_> {
         for what in ["a freeze", "the same freeze"] {
             let answer = self.propose(what, &command).await?;
             let answer = format!("{answer:?}");
-            self.world.stage.history().promises.answer(key, answer);
+            self.world.context.observed().promises.answer(key, answer);
         }
         self.world.check_invariants()
     }
@@ -266,7 +266,7 @@ impl HostileCoordinator<'_> {
         let foreign = RawCommand::Prepare { intent_digest: other.intent, capability_id: decision.capability };
         self.expect_refused("a transaction with another intent's capability", foreign).await?;
         let claim = self.commit_and_build_claim(decision).await?;
-        let organism = self.world.stage.organism.clone();
+        let organism = self.world.context.organism.clone();
         self.expect_accepted("a claim", organism.claim(&claim)).await?;
         let second_claim = EffectClaim { effect_key: self.rng.digest(), ..claim };
         self.expect_refused("a second claim", organism.claim(&second_claim)).await?;
@@ -284,12 +284,12 @@ impl HostileCoordinator<'_> {
         let transaction = self.prepare_transaction(decision).await?;
         let decision = self.freeze_and_decide(OTHER_AGENT).await?;
         let claim = self.commit_and_build_claim(decision).await?;
-        let nodes = self.world.stage.organism.nodes();
-        nodes.for_each(|node| self.world.apply_fault(Fault::Clock(node, AHEAD_MS, 100)));
+        let nodes = self.world.context.organism.nodes();
+        nodes.for_each(|node| self.world.apply_fault(Fault::Clock { node, ahead_ms: AHEAD_MS, percent: 100 }));
         self.world.run(TICK_AGE).await?;
         self.prove_stop_path().await?;
         self.expect_refused("COMMIT after its deadline", RawCommand::Commit(transaction)).await?;
-        let claim = self.world.stage.organism.claim(&claim);
+        let claim = self.world.context.organism.claim(&claim);
         self.expect_refused("a claim after its deadline", claim).await
     }
 }

@@ -1,12 +1,7 @@
 //! What the hostile coordinator ([`super::hostile_coordinator`]) tries around stops.
 //!
-//! A RED is the sentinel's signed order to stop a scope. The journal latches it: the scope stays frozen until
-//! people reset it. The actuator then carries out the stop, which also ends the autonomy epoch and with it
-//! every earlier permission. The sentinel numbers its REDs and chains them by hash, so that the journal
-//! notices a missing RED.
-//!
 //! The coordinator uses a permission from before a stop, tries to carry out the stop of one latch twice, and leaves a
-//! gap in the chain.
+//! gap in the sentinel's chain of REDs.
 
 use std::time::Duration;
 
@@ -30,13 +25,14 @@ impl HostileCoordinator<'_> {
     /// Commits while a follower holds a RED, and carries out two complete stops. Then it sends a chain of REDs with a
     /// gap, and an unreadable RED.
     pub(super) async fn try_stops(&mut self, load: &Workload) -> Result<(), Failure> {
-        let mut outbox = self.world.stage.organism.outbox();
+        let mut outbox = self.world.context.organism.outbox();
         self.commit_while_one_node_has_a_red(&mut outbox, load).await?;
         let early_decision = self.freeze_and_decide(AGENT).await?;
         let latch = self.sign_and_latch_red(&mut outbox, agent_scope(6)).await?;
         self.carry_out_stop(latch).await?;
         // The RED was about another agent. Only the end of the epoch voids this decision.
-        let prepare = RawCommand::Prepare { intent_digest: early_decision.intent, capability_id: early_decision.capability };
+        let prepare =
+            RawCommand::Prepare { intent_digest: early_decision.intent, capability_id: early_decision.capability };
         self.expect_refused("a transaction of an epoch that a stop ended", prepare).await?;
         let landings = RedScope::ActionClass(ActionClass::Land);
         let latch = self.sign_and_latch_red(&mut outbox, landings).await?;
@@ -47,7 +43,7 @@ impl HostileCoordinator<'_> {
         self.expect_refused("a decision in a frozen scope", authorize(decision)).await?;
         self.latch_reds_with_a_gap(&mut outbox).await?;
         // The sentinel's signature is valid, so the journal must latch the RED and stop everything.
-        let unreadable = self.world.stage.organism.unreadable_red();
+        let unreadable = self.world.context.organism.unreadable_red();
         self.record_signed_red(unreadable.digest(), RedScope::Everything);
         let unreadable = RawCommand::LatchRed(vec![unreadable]);
         self.expect_accepted("an unreadable RED", unreadable).await.map(|_| ())
@@ -58,7 +54,7 @@ impl HostileCoordinator<'_> {
     async fn commit_while_one_node_has_a_red(&mut self, outbox: &mut Outbox, load: &Workload) -> Result<(), Failure> {
         let decision = self.freeze_and_decide(AGENT).await?;
         let transaction = self.prepare_transaction(decision).await?;
-        let nodes = self.world.stage.organism.nodes();
+        let nodes = self.world.context.organism.nodes();
         let follower = self.raft.node_id().0 % nodes.end() + 1;
         self.sign_red(outbox, agent_scope(3))?;
         let red = RawCommand::LatchRed(outbox.take());
@@ -73,8 +69,8 @@ impl HostileCoordinator<'_> {
 
     /// Records a RED for the invariants, which then expect its latch.
     fn record_signed_red(&self, record: Digest, scope: RedScope) {
-        let mut history = self.world.stage.history();
-        history.promises.reds.push(RedSent { record, scope });
+        let mut observed = self.world.context.observed();
+        observed.promises.reds.push(RedSent { record, scope });
     }
 
     /// Signs a RED as the sentinel and leaves it in the outbox.
@@ -115,7 +111,7 @@ impl HostileCoordinator<'_> {
         let attempt = self.next_attempt(latch)?;
         let store = RawCommand::StoreSafetyIntent(Box::new(attempt.clone()));
         self.expect_accepted("an attempt at a stop", store).await?;
-        let organism = self.world.stage.organism.clone();
+        let organism = self.world.context.organism.clone();
         let signed_by_agent = organism.prepare_stop(&attempt, &agent_name(AGENT));
         self.expect_refused("a stop by an agent", signed_by_agent).await?;
         // The journal answers a repeated command with its first answer.

@@ -1,6 +1,6 @@
 //! The scenario `idle`: an idle organism writes almost nothing, but misses no deadline.
 //!
-//! In the first phase all parties run, and the sentinel sends its test pulses. Each pulse *proves the stop path* for a
+//! In the first phase all parties run, and the sentinel sends its test pulses. Each pulse counts only for a
 //! limited time. `--steps` sets the length of this phase in minutes, so `--steps 60` simulates a whole hour.
 //!
 //! The second phase is an hour without parties, and so without pulses. To save processor time, the clocks jump over
@@ -66,14 +66,16 @@ async fn land_and_finish(
 /// minute a test pulse with its tick.
 async fn with_pulses(world: &mut World, minutes: u64) -> Result<(), Failure> {
     let since_landing = |world: &World| {
-        Vec::from_iter(events(world).into_iter().rev().take_while(|it| !matches!(it, Event::EffectReported { .. })))
+        Vec::from_iter(
+            events(world).into_iter().rev().take_while(|event| !matches!(event, Event::EffectReported { .. })),
+        )
     };
     world.until("a tick follows the landing", TICKED_WITHIN, |it| since_landing(it).pop()).await?;
     world.run(Duration::from_secs(60 * minutes)).await?;
     let idle_events = since_landing(world);
-    let pulses = idle_events.iter().filter(|it| matches!(it, Event::StopPathProven { .. })).count();
+    let pulses = idle_events.iter().filter(|event| matches!(event, Event::StopPathProven { .. })).count();
     let report = format!("{minutes} idle minutes add {} leaves, with {pulses} test pulses", idle_events.len());
-    world.stage.note(Who::World, &report);
+    world.context.note(Who::World, &report);
     expect(minutes.abs_diff(pulses as u64) <= 1 && idle_events.len() <= 2 * pulses + 1, || report)
 }
 
@@ -119,18 +121,20 @@ async fn miss_a_deadline(world: &mut World, parties: &Parties) -> Result<(), Fai
 /// Waits until state time has reached the time that the clocks show after this many jumps.
 async fn wait_for_true_time(world: &mut World, jumps: u32) -> Result<(), Failure> {
     let now = now_unix_ms() + u64::from(jumps * JUMP_MS);
-    world.until("state time catches up", DEPOSED_WITHIN, |it| (state_time(it) >= now).then_some(())).await
+    world.until("state time catches up", DEPOSED_WITHIN, |world| (state_time(world) >= now).then_some(())).await
 }
 
 /// Sets the clocks of all nodes and parties ahead by this many jumps in total.
 fn set_clocks(world: &mut World, parties: &Parties, jumps: u32) {
     let ahead_ms = i64::from(jumps * JUMP_MS);
-    world.nodes().for_each(|it| world.apply_fault(Fault::Clock(it, ahead_ms, 100)));
-    all_parties().into_iter().for_each(|it| parties.apply_fault(PartyFault::Clock(it, ahead_ms, 100)));
+    world.nodes().for_each(|node| world.apply_fault(Fault::Clock { node, ahead_ms, percent: 100 }));
+    all_parties()
+        .into_iter()
+        .for_each(|party| parties.apply_fault(PartyFault::Clock { who: party, ahead_ms, percent: 100 }));
 }
 
 /// Returns the events of the longest journal that a running node has.
 fn events(world: &World) -> Vec<Event> {
-    let journals = world.seats().filter_map(|it| all_leaves(&it.raft()?).ok());
+    let journals = world.machines().filter_map(|it| all_leaves(&it.raft()?).ok());
     journals.max_by_key(Vec::len).iter().flatten().filter_map(|it| Event::from_canonical(it).ok()).collect()
 }

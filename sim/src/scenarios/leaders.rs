@@ -70,7 +70,7 @@ pub(super) async fn partition_heal(world: &mut World) -> Result<Workload, Failur
 }
 
 /// A client asks a leader that is cut off whether anything is latched, while the next leader latches a RED.
-/// The deposed leader must not answer *free* any more. Before that, a client repeats a command.
+/// The deposed leader must not answer `Free` any more. Before that, a client repeats a command.
 pub(super) async fn deposed_status(world: &mut World, options: &Options) -> Result<Workload, Failure> {
     let load = Workload::start(world, Plan { reds: 0, ..Plan::default() });
     let old_leader = first_leader(world).await?;
@@ -84,7 +84,7 @@ pub(super) async fn deposed_status(world: &mut World, options: &Options) -> Resu
     world.apply_fault(Fault::Isolate(old_leader));
     let new_leader = another_leader(world, old_leader).await?;
     let (client, mut rng) = (load.clone(), world.seed.rng("scenario"));
-    let mut outbox = world.stage.organism.outbox();
+    let mut outbox = world.context.organism.outbox();
     world.spawn(async move {
         sign_and_deliver_red(&client, &mut outbox, RedScope::Everything, Some(new_leader), &mut rng).await;
     });
@@ -113,7 +113,7 @@ async fn repeat_a_freeze(world: &mut World, load: &Workload) -> Result<(), Failu
     world.until("a freeze is repeated", Duration::from_secs(10), repeated).await
 }
 
-/// Asks one node again and again, until the world ends, whether anything is stopped. Counts the node's *free* answers,
+/// Asks one node again and again, until the world ends, whether anything is stopped. Counts the node's `Free` answers,
 /// and the questions that get no answer.
 async fn keep_asking(load: Workload, node: u64, free_answers: Arc<AtomicU64>, unanswered: Arc<AtomicU64>) {
     let nodes = load.nodes(Role::Client, "agent-1", None);
@@ -129,17 +129,17 @@ async fn keep_asking(load: Workload, node: u64, free_answers: Arc<AtomicU64>, un
 }
 
 /// Imitates a bug that an invariant must find. It records the status that a node would give from its local state, if it
-/// did not first confirm with a majority that this state is current (a *read point*).
+/// did not first confirm with a majority that this state is current.
 fn record_status_without_read_point(world: &World, node: u64) {
-    let Some(raft) = world.seat(node).raft() else {
+    let Some(raft) = world.machine(node).raft() else {
         return;
     };
     let question = StatusQuery { nonce: Digest::ZERO, intent: None };
     let status = raft.read(|state| view::status(&state.authority, 0, NodeId(node), question, &[]));
     let scope = status.map_or(ScopeState::Latched, |status| status.scope);
-    let asked_us = world.stage.now_us() + 1;
+    let asked_us = world.context.now_us() + 1;
     let seen = StatusSeen { node, asked_us, intent: None, scope, size: 0, reds: 0 };
-    world.stage.history().statuses.push(seen);
+    world.context.observed().statuses.push(seen);
 }
 
 /// One clock is wrong by an hour, then by two minutes in the other direction. State time follows the other
@@ -153,9 +153,9 @@ pub(super) async fn clock_step(world: &mut World) -> Result<Workload, Failure> {
         // The wrong clock can be the leader's.
         let victim = if rng.percent(50) { leader } else { world.next_node(leader) };
         for node in world.nodes() {
-            world.apply_fault(Fault::Clock(node, 0, 100));
+            world.apply_fault(Fault::Clock { node, ahead_ms: 0, percent: 100 });
         }
-        world.apply_fault(Fault::Clock(victim, ahead_ms, 100));
+        world.apply_fault(Fault::Clock { node: victim, ahead_ms, percent: 100 });
         let before = load.counts().of("frozen");
         for _ in 0..8 {
             world.run(Duration::from_secs(1)).await?;
@@ -171,7 +171,7 @@ pub(super) async fn clock_step(world: &mut World) -> Result<Workload, Failure> {
 /// clients make the leader write ticks.
 pub(super) fn state_time_is_honest(world: &World) -> Result<(), Failure> {
     let now = now_unix_ms();
-    for raft in world.seats().filter_map(|seat| seat.raft()) {
+    for raft in world.machines().filter_map(|machine| machine.raft()) {
         let state_time = raft.applied_position().state_time_ms;
         let honest = state_time <= now && state_time + 5_000 > now;
         expect(honest, || format!("state time is {state_time}, but the true time is {now}"))?;

@@ -1,5 +1,5 @@
-//! Scenarios about single network links that are broken or *narrow*, which means that they have little bandwidth. No
-//! such link may prevent decisions, or depose a leader that can do its work.
+//! Scenarios about single network links that are broken or have little bandwidth. No such link may prevent decisions,
+//! or depose a leader that can do its work.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ pub(super) async fn narrow(world: &mut World) -> Result<Workload, Failure> {
     world.apply_fault(Fault::Narrow(slow));
     world.start(slow);
     let has_caught_up = |world: &World| {
-        let (follower_metrics, (_, leader)) = (world.seat(slow).raft()?.metrics(), world.leader()?);
+        let (follower_metrics, (_, leader)) = (world.machine(slow).raft()?.metrics(), world.leader()?);
         let has_all = follower_metrics.applied_position.entry == leader.applied_position().entry;
         (has_all && follower_metrics.snapshot_index.is_some() && follower_metrics.leaves_missing == 0).then_some(())
     };
@@ -104,7 +104,7 @@ pub(super) async fn actuator_lags(world: &mut World) -> Result<Workload, Failure
     }
     world.apply_fault(Fault::SlowNetwork(80));
     parties.start(ACTUATOR);
-    let has_ended = |world: &World| has_fact(&world.stage, |it| matches!(it, Fact::Terminal(_))).then_some(());
+    let has_ended = |world: &World| has_fact(&world.context, |it| matches!(it, Fact::Terminal(_))).then_some(());
     world.until("the first stop is complete", 4 * SETTLE_TIMEOUT, has_ended).await?;
     world.apply_fault(Fault::SlowNetwork(2));
     wait_for_complete_stops(world, WAITING_REDS).await?;

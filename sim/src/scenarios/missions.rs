@@ -40,7 +40,7 @@ pub(super) async fn under_faults(world: &mut World, options: &Options) -> Result
         let leader = first_leader(world).await?;
         let fault = match rng.below(3) {
             0 => Fault::Kill(leader),
-            1 => Fault::PowerLoss(leader, 0),
+            1 => Fault::PowerLoss { node: leader, keep: 0 },
             _ => Fault::Isolate(leader),
         };
         world.apply_fault(fault);
@@ -65,7 +65,7 @@ pub(super) async fn leader_killed_after_each_event(world: &mut World) -> Result<
     let mut events = 0;
     while count_complete(world) == 0 {
         let next_event = move |world: &World| {
-            let seen = world.stage.history().journal.missions.len();
+            let seen = world.context.observed().journal.missions.len();
             (seen > events).then_some(seen)
         };
         let what = "the mission has its next event";
@@ -89,8 +89,8 @@ async fn stop_a_mission(world: &mut World, load: &Workload) -> Result<(), Failur
     let mission = world.until(what, MISSIONS_TIMEOUT, without_landings).await?;
     load.order(RedScope::Mission(mission.clone()));
     let is_terminal = |world: &World| {
-        let history = world.stage.history();
-        let mut facts = history.facts.values();
+        let observed = world.context.observed();
+        let mut facts = observed.facts.values();
         facts.any(|fact| matches!(fact, Fact::Terminal(_))).then_some(())
     };
     let what = "the stop of the mission is complete";
@@ -115,8 +115,8 @@ fn mission_without_landings(state: &Authority) -> Option<MissionId> {
 
 /// Number of missions that succeeded.
 pub(super) fn count_complete(world: &World) -> u64 {
-    let history = world.stage.history();
-    let events = history.journal.missions.values();
+    let observed = world.context.observed();
+    let events = observed.journal.missions.values();
     let complete = events.filter(|event| match &event.change {
         MissionChange::Closed(packet) => packet.disposition == MissionDisposition::Complete,
         _ => false,

@@ -3,10 +3,6 @@
 //! adds assertions of its own. It returns its workload, and the runner then checks that all work settles
 //! ([`crate::liveness`]). The organism has the latest feature level, except at the start of `rolling_upgrade`.
 //!
-//! The scenarios share some words. A *party* is a process beside the nodes: a verifier, the sentinel, the actuator or
-//! the git gate. `load` is the workload, which plays the clients. *People* are simulated operators and persons who
-//! propose and approve changes. `world.stage.history()` is what the run has observed, and not the journal's history.
-//!
 //! | name | what happens |
 //! |---|---|
 //! | `calm` | nothing goes wrong |
@@ -126,7 +122,7 @@ use crate::world::{Failure, World};
 pub struct Options {
     /// Rounds of faults, if the scenario has rounds.
     pub steps: Option<u64>,
-    /// The script, if the scenario is one. By default it is drawn from the seed.
+    /// The script, if the scenario is one. By default it is generated from the seed.
     pub script: Option<Script>,
     /// Stops the run after this many operations of the script.
     pub until: Option<usize>,
@@ -179,12 +175,12 @@ impl Scenario {
 /// All scenarios.
 pub const ALL: [Scenario; 66] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
-    Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
-    Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },
+    Scenario { name: "leader_killed", nodes: 3, run: |world, options| Box::pin(leaders::killed(world, options)) },
+    Scenario { name: "split_votes", nodes: 3, run: |world, options| Box::pin(leaders::split_votes(world, options)) },
     Scenario {
         name: "all_nodes_lose_unsynced_pages_at_once",
         nodes: 3,
-        run: |world, it| Box::pin(disks::all_lose_power(world, it)),
+        run: |world, options| Box::pin(disks::all_lose_power(world, options)),
     },
     Scenario { name: "voter_loses_power", nodes: 3, run: |world, _| Box::pin(disks::voter_loses_power(world)) },
     Scenario {
@@ -201,10 +197,18 @@ pub const ALL: [Scenario; 66] = [
     Scenario { name: "narrow_link", nodes: 3, run: |world, _| Box::pin(links::narrow(world)) },
     Scenario { name: "actuator_lags", nodes: 3, run: |world, _| Box::pin(links::actuator_lags(world)) },
     Scenario { name: "leader_loses_parties", nodes: 3, run: |world, _| Box::pin(links::leader_loses_parties(world)) },
-    Scenario { name: "deposed_leader_status", nodes: 3, run: |world, it| Box::pin(leaders::deposed_status(world, it)) },
+    Scenario {
+        name: "deposed_leader_status",
+        nodes: 3,
+        run: |world, options| Box::pin(leaders::deposed_status(world, options)),
+    },
     Scenario { name: "clock_step", nodes: 3, run: |world, _| Box::pin(leaders::clock_step(world)) },
     Scenario { name: "organism", nodes: 3, run: |world, _| Box::pin(organism::decide_and_stop(world)) },
-    Scenario { name: "organism_faults", nodes: 3, run: |world, it| Box::pin(parties::random_faults(world, it)) },
+    Scenario {
+        name: "organism_faults",
+        nodes: 3,
+        run: |world, options| Box::pin(parties::random_faults(world, options)),
+    },
     Scenario { name: "ballots_broken_off", nodes: 3, run: |world, _| Box::pin(parties::ballots_broken_off(world)) },
     Scenario { name: "rolled_back_verifier", nodes: 3, run: |world, _| Box::pin(parties::verifier_rolled_back(world)) },
     Scenario {
@@ -228,7 +232,11 @@ pub const ALL: [Scenario; 66] = [
         run: |world, _| Box::pin(rosters::every_node_is_replaced(world)),
     },
     Scenario { name: "node_is_replaced", nodes: 3, run: |world, _| Box::pin(admissions::node_is_replaced(world)) },
-    Scenario { name: "roster_random", nodes: 5, run: |world, it| Box::pin(rosters::random_faults(world, it)) },
+    Scenario {
+        name: "roster_random",
+        nodes: 5,
+        run: |world, options| Box::pin(rosters::random_faults(world, options)),
+    },
     Scenario {
         name: "leader_keeps_a_red",
         nodes: 3,
@@ -249,7 +257,7 @@ pub const ALL: [Scenario; 66] = [
         nodes: 3,
         run: |world, _| Box::pin(withholding_leaders::holds_time_back(world)),
     },
-    Scenario { name: "idle", nodes: 3, run: |world, it| Box::pin(idle::after_a_landing(world, it)) },
+    Scenario { name: "idle", nodes: 3, run: |world, options| Box::pin(idle::after_a_landing(world, options)) },
     Scenario { name: "no_election_storm", nodes: 5, run: |world, _| Box::pin(withholding_leaders::no_storm(world)) },
     Scenario { name: "leader_forges_snapshots", nodes: 3, run: |world, _| Box::pin(forgers::forge_snapshots(world)) },
     Scenario {
@@ -278,7 +286,7 @@ pub const ALL: [Scenario; 66] = [
     Scenario { name: "repeated_calls", nodes: 3, run: |world, _| Box::pin(calls::repeated(world)) },
     Scenario { name: PERSONS_DISAGREE, nodes: 3, run: |world, _| Box::pin(persons::disagree(world)) },
     Scenario { name: OWNERS, nodes: 3, run: |world, _| Box::pin(persons::with_owners(world)) },
-    Scenario { name: "missions", nodes: 3, run: |world, it| Box::pin(missions::under_faults(world, it)) },
+    Scenario { name: "missions", nodes: 3, run: |world, options| Box::pin(missions::under_faults(world, options)) },
     Scenario {
         name: "mission_across_leaders",
         nodes: 3,
@@ -299,7 +307,7 @@ pub const ALL: [Scenario; 66] = [
     Scenario { name: "stop_path_lost", nodes: 3, run: |world, _| Box::pin(replacement::stop_path_lost(world)) },
     Scenario { name: "servers_lost", nodes: 3, run: |world, _| Box::pin(replacement::servers_lost(world)) },
     Scenario { name: ONE_SERVER, nodes: 3, run: |world, _| Box::pin(replacement::one_server(world)) },
-    Scenario { name: "random", nodes: 3, run: |world, it| Box::pin(random::random_faults(world, it)) },
+    Scenario { name: "random", nodes: 3, run: |world, options| Box::pin(random::random_faults(world, options)) },
 ];
 
 /// The scenario with this name.
@@ -315,7 +323,7 @@ async fn calm(world: &mut World) -> Result<Workload, Failure> {
     let counts = load.counts();
     let mut required_counters = vec!["frozen", "withdrawn", "latched", "receipts"];
     // A stop of everything may come before the first commit, and prevents every later one.
-    if !organism::has_fact(&world.stage, parties::stops_everything) {
+    if !organism::has_fact(&world.context, parties::stops_everything) {
         required_counters.extend(["committed", "claimed"]);
     }
     for what in required_counters {
@@ -344,7 +352,7 @@ fn expect(condition: bool, message: impl FnOnce() -> String) -> Result<(), Failu
 
 /// The highest term that any node knows.
 fn highest_term(world: &World) -> u64 {
-    let rafts = world.seats().filter_map(|seat| seat.raft());
+    let rafts = world.machines().filter_map(|machine| machine.raft());
     rafts.map(|raft| raft.metrics().term).max().unwrap_or(0)
 }
 

@@ -1,8 +1,7 @@
 //! The scenario `organism`, in which all real processes run. They decide and commit intents and complete stops, while
 //! some of them are killed.
 //!
-//! This file also has the helpers that other scenarios use to land, to raise a RED, and to wait for the results. They
-//! look at *facts*: a `Fact` is the simulator's summary of one leaf of the journal.
+//! This file also has the helpers that other scenarios use to land, to raise a RED, and to wait for the results.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -21,7 +20,7 @@ use crate::oracle::RedSent;
 use crate::organism::{ACTUATOR, OFFICER, SENTINEL, VERIFIERS, agent_name};
 use crate::parties::{Parties, sentinel_client};
 use crate::party_faults::{Party, all_parties};
-use crate::process::Stage;
+use crate::process::RunContext;
 use crate::trace::Who;
 use crate::workload::Workload;
 use crate::world::{Failure, World};
@@ -75,8 +74,8 @@ async fn advise_persons(world: &mut World, load: &Workload) -> Result<(), Failur
     });
     let what = "all verifiers advise a person";
     let intent = world.until(what, STEP_TIMEOUT, |_| advised()).await?;
-    let history = world.stage.history();
-    let has_vote = history.ballots.keys().any(|(_, voted_on)| *voted_on == intent);
+    let observed = world.context.observed();
+    let has_vote = observed.ballots.keys().any(|(_, voted_on)| *voted_on == intent);
     expect(!has_vote, || "a verifier voted on an intent that a person decides".to_owned())
 }
 
@@ -93,7 +92,7 @@ async fn decide_with_three_verifiers(world: &mut World, parties: &Parties, load:
     parties.kill(next);
     let third = land(world, parties, load, STOPPED_AGENT, "third").await?;
     let voted =
-        world.stage.history().counted.iter().any(|((voter, intent), _)| voter.as_str() == first && *intent == third);
+        world.context.observed().counted.iter().any(|((voter, intent), _)| voter.as_str() == first && *intent == third);
     expect(voted, || format!("{first} restarted and does not vote"))?;
     parties.start(next);
     wait_until_ready(world, parties, &[next], STEP_TIMEOUT).await
@@ -127,7 +126,7 @@ pub(super) async fn land(
 ) -> Result<IntentDigest, Failure> {
     let intent = freeze(world, load, agent, purpose, STEP_TIMEOUT).await?;
     let what = format!("the {purpose} landing is committed");
-    let met = |world: &World| is_committed(&world.stage, intent).then_some(intent);
+    let met = |world: &World| is_committed(&world.context, intent).then_some(intent);
     world.until(&what, STEP_TIMEOUT, met).await.map_err(|failure| parties.ended().map_or(failure, Failure::Unexpected))
 }
 
@@ -172,13 +171,13 @@ pub(super) fn run_outside<T: Copy + Send + 'static, W: Future<Output = T> + Send
 }
 
 /// Whether the journal has a leaf with this property.
-pub(super) fn has_fact(stage: &Stage, what: impl Fn(&Fact) -> bool) -> bool {
-    stage.history().facts.values().any(what)
+pub(super) fn has_fact(context: &RunContext, what: impl Fn(&Fact) -> bool) -> bool {
+    context.observed().facts.values().any(what)
 }
 
 /// Whether an intent is committed.
-pub(super) fn is_committed(stage: &Stage, asked: IntentDigest) -> bool {
-    has_fact(stage, |fact| matches!(fact, Fact::Positive { step: Step::Committed, intent, .. } if *intent == asked))
+pub(super) fn is_committed(context: &RunContext, asked: IntentDigest) -> bool {
+    has_fact(context, |fact| matches!(fact, Fact::Positive { step: Step::Committed, intent, .. } if *intent == asked))
 }
 
 /// The safety officer orders a stop, and the sentinel accepts it.
@@ -191,16 +190,16 @@ pub(super) async fn raise(world: &mut World, scope: RedScope, purpose: &str) -> 
 /// Starts a task in which the safety officer repeats an order to stop until the sentinel accepts it. The task then
 /// records the RED for the invariants. If the scope is one intent, the order also asks for the rollback of its effect.
 pub(super) fn order(world: &World, scope: RedScope, purpose: &str) -> RedAccepted {
-    let stage = world.stage.clone();
+    let context = world.context.clone();
     let mut rng = world.seed.rng(purpose);
-    let order = stage.organism.order(scope.clone(), rollback_plan(world, &scope), &mut rng);
+    let order = context.organism.order(scope.clone(), rollback_plan(world, &scope), &mut rng);
     Box::new(run_outside(world, async move {
-        let record = order_until_raised(&stage, order).await;
-        let at_us = stage.now_us();
-        stage.note(Who::Party(SENTINEL), format_args!("raises {scope:?}"));
-        let mut history = stage.history();
-        history.promises.reds.push(RedSent { record, scope });
-        history.raised.push(RaisedSeen { at_us, record });
+        let record = order_until_raised(&context, order).await;
+        let at_us = context.now_us();
+        context.note(Who::Party(SENTINEL), format_args!("raises {scope:?}"));
+        let mut observed = context.observed();
+        observed.promises.reds.push(RedSent { record, scope });
+        observed.raised.push(RaisedSeen { at_us, record });
     }))
 }
 
@@ -218,14 +217,14 @@ fn rollback_plan(world: &World, scope: &RedScope) -> Option<Digest> {
 
 /// Repeats the same order until the sentinel answers, and returns the digest of the RED. The sentinel answers each
 /// repeat with the same RED.
-async fn order_until_raised(stage: &Stage, order: Envelope) -> Digest {
-    let mut sentinel_client = sentinel_client(stage, Role::Operator, OFFICER);
+async fn order_until_raised(context: &RunContext, order: Envelope) -> Digest {
+    let mut sentinel_client = sentinel_client(context, Role::Operator, OFFICER);
     loop {
         let order = order.to_canonical();
         let request = sentinel_client.raise(v1::RaiseRequest { order });
         let response = timeout(ORDER_TIMEOUT, request).await;
         let entry = response.ok().and_then(Result::ok);
-        let entry = entry.and_then(|it| Envelope::from_canonical(&it.into_inner().entry).ok());
+        let entry = entry.and_then(|response| Envelope::from_canonical(&response.into_inner().entry).ok());
         match entry {
             Some(entry) => return entry.digest(),
             None => sleep(Duration::from_millis(200)).await,
@@ -236,8 +235,8 @@ async fn order_until_raised(stage: &Stage, order: Envelope) -> Digest {
 /// Waits until this many stops are latched, complete and acknowledged by the sentinel.
 pub(super) async fn wait_for_complete_stops(world: &mut World, stops: usize) -> Result<(), Failure> {
     let count = |world: &World, has_stage: FactTest| {
-        let history = world.stage.history();
-        history.facts.values().filter(|fact| has_stage(fact)).count()
+        let observed = world.context.observed();
+        observed.facts.values().filter(|fact| has_stage(fact)).count()
     };
     let stages: [(&str, FactTest); 3] = [
         ("latched", |fact| matches!(fact, Fact::Latched { .. })),
@@ -248,14 +247,14 @@ pub(super) async fn wait_for_complete_stops(world: &mut World, stops: usize) -> 
         let what = format!("{stops} stops are {word}");
         let met = |world: &World| (count(world, has_stage) == stops).then_some(());
         world.until(&what, STEP_TIMEOUT, met).await?;
-        world.stage.note(Who::World, what);
+        world.context.note(Who::World, what);
     }
     Ok(())
 }
 
 /// Checks that the stopped agent's work does not continue, while another agent's work does.
 async fn check_agent_stays_stopped(world: &mut World, parties: &Parties, load: &Workload) -> Result<(), Failure> {
-    let before = count_decisions(&world.stage);
+    let before = count_decisions(&world.context);
     let answered = run_outside(world, {
         let load = load.clone();
         async move {
@@ -268,15 +267,15 @@ async fn check_agent_stays_stopped(world: &mut World, parties: &Parties, load: &
     let what = "the stopped agent has an answer";
     world.until(what, STEP_TIMEOUT, |_| answered()).await?;
     world.run(QUIET_PERIOD).await?;
-    expect(count_decisions(&world.stage) == before, || "something was decided for the stopped agent".to_owned())?;
+    expect(count_decisions(&world.context) == before, || "something was decided for the stopped agent".to_owned())?;
     land(world, parties, load, FREE_AGENT, "last").await.map(|_| ())
 }
 
 /// Number of decisions in the journal.
-pub(super) fn count_decisions(stage: &Stage) -> usize {
-    let history = stage.history();
+pub(super) fn count_decisions(context: &RunContext) -> usize {
+    let observed = context.observed();
     let decided = |fact: &&Fact| matches!(fact, Fact::Positive { step: Step::Authorized, .. });
-    history.facts.values().filter(decided).count()
+    observed.facts.values().filter(decided).count()
 }
 
 /// The nodes latch a RED while the actuator is down, and the stop completes once the actuator is back. The sentinel is
@@ -288,9 +287,9 @@ async fn stop_while_actuator_is_down(world: &mut World, parties: &Parties, stops
     raise(world, scope, "red without an actuator").await?;
     world
         .until("the RED is latched without the actuator", STEP_TIMEOUT, |world| {
-            let history = world.stage.history();
+            let observed = world.context.observed();
             let latched = |fact: &&Fact| matches!(fact, Fact::Latched { .. });
-            (history.facts.values().filter(latched).count() == stops).then_some(())
+            (observed.facts.values().filter(latched).count() == stops).then_some(())
         })
         .await?;
     parties.kill(SENTINEL);

@@ -1,8 +1,5 @@
-//! Scenarios about *parties*, the processes beside the nodes. Verifiers, sentinel and actuator fail during decisions
-//! and stops, or restart with old images of their disks.
-//!
-//! An old image is named by a number of *syncs*: how many writes the disk had synced at that time.
-//! A verifier's boot is *counted* once the journal has recorded the boot's number.
+//! Scenarios in which verifiers, sentinel and actuator fail during decisions and stops, or restart with old images of
+//! their disks.
 
 use std::time::Duration;
 
@@ -21,7 +18,7 @@ use crate::history::Fact;
 use crate::organism::{AGENTS, SENTINEL, VERIFIERS};
 use crate::parties::Parties;
 use crate::party_faults::{Party, PartyFault, all_parties};
-use crate::process::Stage;
+use crate::process::RunContext;
 use crate::workload::{Plan, Workload};
 use crate::world::{Failure, World};
 
@@ -50,7 +47,7 @@ pub(super) async fn random_faults(world: &mut World, options: &Options) -> Resul
     wait_until_ready(world, &parties, &all_parties(), RECOVERY_TIMEOUT).await?;
     let all_accepted = |_: &World| stop_orders.iter().all(|it| it().is_some()).then_some(());
     world.until("every stop is raised", STEP_TIMEOUT, all_accepted).await?;
-    world.until("every stop is complete", RECOVERY_TIMEOUT, |world| all_stops_complete(&world.stage)).await?;
+    world.until("every stop is complete", RECOVERY_TIMEOUT, |world| all_stops_complete(&world.context)).await?;
     reach_final_goals(world, &load).await?;
     let free_agent_landing = land(world, &parties, &load, FREE_AGENT, "last").await?;
     let landing_after_reset = land(world, &parties, &load, AGENTS, "last after a reset").await?;
@@ -61,13 +58,13 @@ pub(super) async fn random_faults(world: &mut World, options: &Options) -> Resul
 }
 
 /// Returns `Some` if every raised RED is latched, and every latched stop is complete and acknowledged.
-fn all_stops_complete(stage: &Stage) -> Option<()> {
-    let history = stage.history();
-    let count = |is_wanted: fn(&Fact) -> bool| history.facts.values().filter(|fact| is_wanted(fact)).count();
+fn all_stops_complete(context: &RunContext) -> Option<()> {
+    let observed = context.observed();
+    let count = |is_wanted: fn(&Fact) -> bool| observed.facts.values().filter(|fact| is_wanted(fact)).count();
     let latched = count(|fact| matches!(fact, Fact::Latched { .. }));
     let terminal = count(|fact| matches!(fact, Fact::Terminal(_)));
     let acknowledged = count(|fact| matches!(fact, Fact::Other("outbox_acknowledged")));
-    let are_complete = latched >= history.raised.len() && latched == terminal && latched == acknowledged;
+    let are_complete = latched >= observed.raised.len() && latched == terminal && latched == acknowledged;
     are_complete.then_some(())
 }
 
@@ -83,7 +80,7 @@ pub(super) async fn ballots_broken_off(world: &mut World) -> Result<Workload, Fa
         let intent = freeze(world, &load, FREE_AGENT, purpose, STEP_TIMEOUT).await?;
         let opened = world
             .until("two votes are opened", STEP_TIMEOUT, |world| {
-                let opened = verifiers_with_open_vote(&world.stage, intent);
+                let opened = verifiers_with_open_vote(&world.context, intent);
                 (opened.len() >= 2).then_some(opened)
             })
             .await?;
@@ -96,20 +93,20 @@ pub(super) async fn ballots_broken_off(world: &mut World) -> Result<Workload, Fa
         world.start(leader);
         parties.apply_fault(PartyFault::StartAll);
         let what = format!("the {purpose} ballot ends in a landing");
-        let is_landed = |world: &World| is_committed(&world.stage, intent).then_some(());
+        let is_landed = |world: &World| is_committed(&world.context, intent).then_some(());
         world.until(&what, RECOVERY_TIMEOUT, is_landed).await?;
     }
     Ok(load)
 }
 
 /// Verifiers that have opened their vote on an intent and released no share of the quorum's signature.
-fn verifiers_with_open_vote(stage: &Stage, intent: IntentDigest) -> Vec<Party> {
-    let history = stage.history();
+fn verifiers_with_open_vote(context: &RunContext, intent: IntentDigest) -> Vec<Party> {
+    let observed = context.observed();
     let is_open = |who: &Party| {
         let verifier: VerifierId = who.parse().expect("the name is valid");
-        let ballots = history.ballots.get(&(verifier, intent));
+        let ballots = observed.ballots.get(&(verifier, intent));
         let latest = ballots.and_then(|ballots| ballots.last());
-        latest.is_some_and(|it| it.sheet.is_some() && it.packages.is_empty())
+        latest.is_some_and(|ballot| ballot.seal_list.is_some() && ballot.packages.is_empty())
     };
     let names = VERIFIERS.iter().map(|(name, _)| *name);
     names.filter(is_open).collect()
@@ -122,21 +119,21 @@ pub(super) async fn verifier_rolled_back(world: &mut World) -> Result<Workload, 
     let mut rng = world.seed.rng("who goes back");
     let names: Vec<Party> = VERIFIERS.iter().map(|(name, _)| *name).collect();
     let victim = rng.one_of(&names).unwrap_or(names[0]);
-    let earlier_syncs = parties.syncs(victim);
+    let earlier_writes = parties.synced_writes(victim);
     parties.kill(victim);
     parties.start(victim);
     wait_until_ready(world, &parties, &[victim], STEP_TIMEOUT).await?;
     land(world, &parties, &load, FREE_AGENT, "before").await?;
-    let ballots_before = count_stored_ballots(&world.stage, victim);
+    let ballots_before = count_stored_ballots(&world.context, victim);
     expect(ballots_before > 0, || format!("{victim} has stored no ballot"))?;
-    parties.roll_back(victim, earlier_syncs);
+    parties.roll_back(victim, earlier_writes);
     parties.start(victim);
     expect_exit(world, &parties, victim, "rolled back").await?;
     land(world, &parties, &load, FREE_AGENT, "without it").await?;
     // It must refuse to run at every start.
     parties.start(victim);
     expect_exit(world, &parties, victim, "rolled back").await?;
-    expect(count_stored_ballots(&world.stage, victim) == ballots_before, || {
+    expect(count_stored_ballots(&world.context, victim) == ballots_before, || {
         format!("{victim} voted with an old disk image")
     })?;
     // Switch the verifier off, because an exited party fails the run.
@@ -153,21 +150,21 @@ pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Workload,
     let mut rng = world.seed.rng("who is forgotten");
     let names: Vec<Party> = VERIFIERS.iter().map(|(name, _)| *name).collect();
     let victim = rng.one_of(&names).unwrap_or(names[0]);
-    let earlier_syncs: Vec<usize> = names.iter().map(|who| parties.syncs(who)).collect();
+    let earlier_writes: Vec<usize> = names.iter().map(|who| parties.synced_writes(who)).collect();
     parties.kill(victim);
     parties.start(victim);
     wait_until_ready(world, &parties, &[victim], STEP_TIMEOUT).await?;
-    // The verifier can be ready before the journal has counted its second boot. It waits for the count only if it had
-    // already learned that its first boot was counted. So wait for the leaf here.
+    // The verifier can be ready before the journal has recorded its second boot. It waits for that only if it had
+    // already learned that its first boot was recorded. So wait for the leaf here.
     wait_for_leaves(world, "boot_counted", VERIFIERS.len() + 1).await?;
-    let ballots_before = count_stored_ballots(&world.stage, victim);
-    for (who, syncs) in names.iter().zip(earlier_syncs) {
-        parties.roll_back(who, syncs);
+    let ballots_before = count_stored_ballots(&world.context, victim);
+    for (who, synced_writes) in names.iter().zip(earlier_writes) {
+        parties.roll_back(who, synced_writes);
     }
     parties.apply_fault(PartyFault::StartAll);
     expect_exit(world, &parties, victim, "the journal remembers").await?;
     land(world, &parties, &load, FREE_AGENT, "without it").await?;
-    expect(count_stored_ballots(&world.stage, victim) == ballots_before, || {
+    expect(count_stored_ballots(&world.context, victim) == ballots_before, || {
         format!("{victim} voted with an old disk image")
     })?;
     // Switch the verifier off, because an exited party fails the run.
@@ -178,9 +175,9 @@ pub(super) async fn verifiers_rolled_back(world: &mut World) -> Result<Workload,
 /// Waits until the journal has at least `times` leaves of the kind that `word` names.
 async fn wait_for_leaves(world: &mut World, word: &str, times: usize) -> Result<(), Failure> {
     let met = |world: &World| {
-        let history = world.stage.history();
+        let observed = world.context.observed();
         let is_wanted = |fact: &&Fact| matches!(fact, Fact::Other(it) if *it == word);
-        (history.facts.values().filter(is_wanted).count() >= times).then_some(())
+        (observed.facts.values().filter(is_wanted).count() >= times).then_some(())
     };
     let what = format!("the journal has {times} leaves {word}");
     world.until(&what, RECOVERY_TIMEOUT, met).await
@@ -194,9 +191,9 @@ async fn expect_exit(world: &mut World, parties: &Parties, who: Party, word: &st
 }
 
 /// How many versions of its ballots a verifier's disk has stored.
-fn count_stored_ballots(stage: &Stage, verifier: Party) -> usize {
-    let history = stage.history();
-    let ballots = history.ballots.iter();
+fn count_stored_ballots(context: &RunContext, verifier: Party) -> usize {
+    let observed = context.observed();
+    let ballots = observed.ballots.iter();
     let own_ballots = ballots.filter(|((owner, _), _)| owner.as_str() == verifier);
     own_ballots.map(|(_, versions)| versions.len()).sum()
 }
@@ -208,7 +205,7 @@ pub(super) fn stops_everything(fact: &Fact) -> bool {
 
 /// Waits for a RED that stops everything.
 pub(super) async fn everything_is_stopped(world: &mut World) -> Result<(), Failure> {
-    let everything = |world: &World| has_fact(&world.stage, stops_everything).then_some(());
+    let everything = |world: &World| has_fact(&world.context, stops_everything).then_some(());
     world.until("everything is stopped", STEP_TIMEOUT, everything).await
 }
 
@@ -217,18 +214,18 @@ pub(super) async fn everything_is_stopped(world: &mut World) -> Result<(), Failu
 pub(super) async fn sentinel_rolled_back(world: &mut World) -> Result<Workload, Failure> {
     let (parties, load) = begin(world).await?;
     land(world, &parties, &load, FREE_AGENT, "before").await?;
-    let earlier_syncs = parties.syncs(SENTINEL);
+    let earlier_writes = parties.synced_writes(SENTINEL);
     world.mark_faults_ended();
     let scope = RedScope::Subject(subject(AGENTS));
     raise(world, scope, "red that is forgotten").await?;
     wait_for_complete_stops(world, 1).await?;
-    parties.roll_back(SENTINEL, earlier_syncs);
+    parties.roll_back(SENTINEL, earlier_writes);
     parties.start(SENTINEL);
     everything_is_stopped(world).await?;
-    let before = count_decisions(&world.stage);
+    let before = count_decisions(&world.context);
     let frozen = freeze(world, &load, FREE_AGENT, "afterwards", STEP_TIMEOUT).await?;
     world.run(QUIET_PERIOD).await?;
-    let decided = count_decisions(&world.stage) > before || is_committed(&world.stage, frozen);
+    let decided = count_decisions(&world.context) > before || is_committed(&world.context, frozen);
     expect(!decided, || "an intent was decided although the sentinel has an old disk image".to_owned())?;
     Ok(load)
 }

@@ -1,5 +1,5 @@
 //! The scenarios `persons_disagree` and `owners`: persons give conflicting answers, while leaders are killed or cut
-//! off. `workload/persons.rs` plays the persons. A change *ends* when they have approved or declined it.
+//! off. `workload/persons.rs` plays the persons.
 
 use std::time::Duration;
 
@@ -30,8 +30,9 @@ pub(super) async fn with_owners(world: &mut World) -> Result<Workload, Failure> 
     let load = Workload::idle(world);
     load.start_owners(world);
     let load = answer_under_faults(world, load).await?;
-    let history = world.stage.history();
-    let has_owned = history.journal.persons.endings.values().any(|it| it.is_approved && !it.owners.is_empty());
+    let observed = world.context.observed();
+    let has_owned =
+        observed.journal.persons.endings.values().any(|ending| ending.is_approved && !ending.owners.is_empty());
     expect(has_owned, || "no owned call was approved".to_owned())?;
     Ok(load)
 }
@@ -61,8 +62,8 @@ async fn answer_under_faults(world: &mut World, load: Workload) -> Result<Worklo
 /// Waits until persons have approved this many changes and declined as many.
 async fn wait_for_endings(world: &mut World, number: usize) -> Result<(), Failure> {
     let have_ended = |world: &World| {
-        let history = world.stage.history();
-        let endings = &history.journal.persons.endings;
+        let observed = world.context.observed();
+        let endings = &observed.journal.persons.endings;
         let approved = endings.values().filter(|it| it.is_approved).count();
         let declined = endings.len() - approved;
         (approved >= number && declined >= number).then_some(())

@@ -1,7 +1,4 @@
 //! Carries out the operations of a script, one after another. The scenarios `random` and `organism_faults` use it.
-//!
-//! An operation is a fault, a pause, a stop or a *goal*. A goal is a state of the organism, such as "nothing is
-//! stopped", that simulated people reach by proposing and approving changes.
 
 use std::time::Duration;
 
@@ -33,8 +30,8 @@ pub(super) async fn play(
     options: &Options,
 ) -> Result<Vec<RedAccepted>, Failure> {
     let nodes = *world.nodes().end();
-    let draw_script = || Script::draw(scenario_name, world.seed, nodes, options.steps.unwrap_or(ROUNDS));
-    let script = options.script.clone().or_else(draw_script);
+    let generate_script = || Script::generate(scenario_name, world.seed, nodes, options.steps.unwrap_or(ROUNDS));
+    let script = options.script.clone().or_else(generate_script);
     let operations = script.map(|it| it.operations).unwrap_or_default();
     let mut ordered_stops = Vec::new();
     for operation in operations {
@@ -51,11 +48,11 @@ pub(super) async fn play(
             }
             Operation::Wait(ms) => world.run(Duration::from_millis(ms)).await?,
             Operation::Stop(target) => {
-                world.stage.note(Who::World, operation);
+                world.context.note(Who::World, operation);
                 ordered_stops.extend(stop(world, load, target));
             }
             Operation::Goal(goal) => {
-                world.stage.note(Who::World, operation);
+                world.context.note(Who::World, operation);
                 load.goal(world, goal);
             }
         }

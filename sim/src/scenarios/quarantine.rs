@@ -9,7 +9,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_store::{Durability, Engine, Family, SimDisk, WriteBatch};
 use redlatch_types::NodeId;
-use redlatch_types::records::{RedScope, NodeSeat};
+use redlatch_types::records::{NodeSeat, RedScope};
 
 use super::organism::{
     FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, land, raise, run_outside, subject, wait_for_complete_stops,
@@ -34,18 +34,18 @@ pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Workl
     let load = Workload::idle(world);
     first_leader(world).await?;
     wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
-    let old_disk = world.seat(2).disk().copy();
+    let old_disk = world.machine(2).disk().copy();
     land(world, &parties, &load, FREE_AGENT, "first").await?;
     let flipped = with_flipped_byte(world, 1).await;
     for (node, disk, reason, landings) in
         [(1, flipped, "the store is damaged", ["second", "third"]), (2, old_disk, "rolled_back", ["fourth", "fifth"])]
     {
         enter_quarantine(world, node, disk).await?;
-        let quarantined_image = world.seat(node).disk().image();
+        let quarantined_image = world.machine(node).disk().image();
         expect_no_vote(world, 3).await?;
         expect_quarantine(world, &load, node, reason).await?;
         land(world, &parties, &load, FREE_AGENT, landings[0]).await?;
-        expect(world.seat(node).disk().image() == quarantined_image, || {
+        expect(world.machine(node).disk().image() == quarantined_image, || {
             "a store has changed in quarantine".to_owned()
         })?;
         rejoin(world, &load, node).await?;
@@ -66,7 +66,7 @@ pub(super) async fn flipped_byte_and_old_disk(world: &mut World) -> Result<Workl
 
 /// A copy of a node's disk, in which one byte of one leaf is flipped.
 async fn with_flipped_byte(world: &World, node: u64) -> SimDisk {
-    let disk = world.seat(node).disk().copy();
+    let disk = world.machine(node).disk().copy();
     let store = disk.open().expect("the copy is intact");
     let mut rng = world.seed.rng("flipped byte");
     let mut below = |count: usize| usize::try_from(rng.below(count as u64)).unwrap_or_default();
@@ -82,7 +82,7 @@ async fn with_flipped_byte(world: &World, node: u64) -> SimDisk {
 
 /// Gives the node this bad disk. Its first process notices the bad data and exits, and the next runs in quarantine.
 async fn enter_quarantine(world: &mut World, node: u64, disk: SimDisk) -> Result<(), Failure> {
-    world.seat(node).enable_quarantine();
+    world.machine(node).enable_quarantine();
     world.replace_disk(node, disk);
     world.start(node);
     restart_after_exit(world, node).await
@@ -91,7 +91,7 @@ async fn enter_quarantine(world: &mut World, node: u64, disk: SimDisk) -> Result
 /// Waits until the node's process exits, and starts it again. A real process replaces itself when it enters or leaves
 /// quarantine, but a simulated process can only exit.
 async fn restart_after_exit(world: &mut World, node: u64) -> Result<(), Failure> {
-    world.until("the process ends", STEP_TIMEOUT, |world| world.seat(node).exit()).await?;
+    world.until("the process ends", STEP_TIMEOUT, |world| world.machine(node).exit()).await?;
     world.start(node);
     world.run(PAUSE).await
 }
@@ -101,7 +101,7 @@ async fn restart_after_exit(world: &mut World, node: u64) -> Result<(), Failure>
 async fn expect_no_vote(world: &mut World, healthy: u64) -> Result<(), Failure> {
     world.apply_fault(Fault::Kill(healthy));
     world.run(Duration::from_secs(1)).await?;
-    let applied = |world: &World| world.stage.history().entries.len();
+    let applied = |world: &World| world.context.observed().entries.len();
     let before = applied(world);
     world.run(PAUSE).await?;
     expect(applied(world) == before, || "a node that has lost data has counted for a majority".to_owned())?;

@@ -1,8 +1,7 @@
 //! The scenarios about the landing queue: `queue`, `queue_faults`, `queue_stacks` and `queue_approvals`.
 //!
-//! Agents submit landing requests, and two services of the git gate compete to *carry* them: to take each request
-//! through its steps. A *review* asks the person to approve a change, and the person always approves. A *stack* is a
-//! chain of requests in which the child's commit builds on the parent's commit.
+//! Agents submit landing requests, and two services of the git gate compete to take each request through its steps.
+//! The person approves every review.
 
 use std::time::Duration;
 
@@ -176,14 +175,14 @@ impl<'a> Queue<'a> {
     fn start_gate(&self) {
         self.parties.start(GATE);
         for name in ["service", "second service"] {
-            self.parties.spawn(GATE, self.load.clone().carry_requests(name));
+            self.parties.spawn(GATE, self.load.clone().drive_requests(name));
         }
     }
 
     async fn replace_runners(&mut self) -> Result<(), Failure> {
         self.runners.drain(..).for_each(|it| it.abort());
         for number in 0..RUNNERS {
-            let name = format!("runner {number} since {}", self.world.stage.now_us());
+            let name = format!("runner {number} since {}", self.world.context.now_us());
             self.runners.push(start_runner(self.world, &self.load, &name).await?);
         }
         Ok(())
@@ -213,14 +212,14 @@ impl<'a> Queue<'a> {
         let load = self.load.clone();
         let answer = run_outside(self.world, async move { load.request_landing(agent, change).await });
         let answer = self.world.until("a request is answered", STEP_TIMEOUT, |_| answer()).await?;
-        answer.map_err(|it| Failure::Unexpected(format!("a request is refused: {it}")))
+        answer.map_err(|refusal| Failure::Unexpected(format!("a request is refused: {refusal}")))
     }
 
     async fn request_commit(&mut self, agent: u64, head: Bytes) -> Result<Digest, Failure> {
         let (load, mut rng) = (self.load.clone(), self.world.seed.rng(&format!("request for {:?}", head.0)));
         let answer = run_outside(self.world, async move { load.request_commit(agent, Some(head), &mut rng).await });
         let answer = self.world.until("a request is answered", STEP_TIMEOUT, |_| answer()).await?;
-        answer.map_err(|it| Failure::Unexpected(format!("a request is refused: {it}")))
+        answer.map_err(|refusal| Failure::Unexpected(format!("a request is refused: {refusal}")))
     }
 
     /// One agent requests a commit, and another agent requests its child. Returns the ids of parent and child, once the
@@ -229,7 +228,7 @@ impl<'a> Queue<'a> {
         let parent = self.request_commit(1, stacked(stack, 0, 0)).await?;
         let child = self.request_commit(2, stacked(stack, 0, 1)).await?;
         let are_listed = |world: &World| {
-            let requests = &world.stage.history().journal.requests.by_id;
+            let requests = &world.context.observed().journal.requests.by_id;
             let is_listed = |id| requests.get(id).is_some_and(|it| it.lines.is_some());
             (is_listed(&parent) && is_listed(&child)).then_some([parent, child])
         };
@@ -247,7 +246,8 @@ impl<'a> Queue<'a> {
 
     /// Kills the gate as soon as a request has its review, so the gate cannot use the approval.
     async fn kill_gate_at_review(&mut self, id: Digest) -> Result<(), Failure> {
-        let has_review = |it: &World| it.stage.history().journal.requests.by_id[&id].intents.keys().next().copied();
+        let has_review =
+            |world: &World| world.context.observed().journal.requests.by_id[&id].intents.keys().next().copied();
         self.world.until("the change has a review", STEP_TIMEOUT, has_review).await?;
         self.parties.kill(GATE);
         Ok(())
@@ -255,7 +255,7 @@ impl<'a> Queue<'a> {
 
     /// Submits two requests, and returns when they have made more than this number of steps.
     async fn request_until_step(&mut self, step: u64) -> Result<[Digest; 2], Failure> {
-        let steps = |it: &World| it.stage.history().journal.requests.steps;
+        let steps = |world: &World| world.context.observed().journal.requests.steps;
         let last = steps(self.world) + step;
         let ids = self.request([(FREE_AGENT, Separate), (REVIEWED_AGENT, Separate)]).await?;
         self.world.until("the requests advance", STEP_TIMEOUT, |it| (steps(it) > last).then_some(ids)).await
@@ -264,7 +264,7 @@ impl<'a> Queue<'a> {
     /// Waits until each of these requests has ended, and checks that its cause is among the `allowed` causes.
     async fn expect_ends(&mut self, ids: &[Digest], allowed: &[RequestEnd]) -> Result<(), Failure> {
         for id in ids {
-            let end = |it: &World| it.stage.history().journal.requests.by_id.get(id)?.end.clone();
+            let end = |world: &World| world.context.observed().journal.requests.by_id.get(id)?.end.clone();
             let (at, end) = self.world.until(&format!("request {id} ends"), STEP_TIMEOUT, end).await?;
             expect(allowed.contains(&end.cause), || format!("expected one of {allowed:?} at {at}, found {end:?}"))?;
         }

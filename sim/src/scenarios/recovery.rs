@@ -5,9 +5,8 @@
 //!                                                  └ with an even seed, one of them keeps its store
 //! ```
 //!
-//! The root's act begins a new history of the journal, the *next history*, which *keeps* the leaves of the backup. The
-//! act also states a *last number*. The next history numbers its markers and other records from there on, so this
-//! number must be above every number that the lost history has used.
+//! The root's act begins the journal's next history, with the leaves of the backup. That history numbers its markers
+//! and other records from the act's `last_number` on, which must be above every number of the lost history.
 //!
 //! On the way, people make mistakes that the product must refuse. They sign an act whose last number is too low, and an
 //! act that names the wrong leaves, and they start a node with its old store. Also, nodes that were believed lost show
@@ -36,7 +35,7 @@ use super::upgrades::reach;
 use crate::faults::Fault;
 use crate::forged_data::fork::Fork;
 use crate::goals::Goal;
-use crate::history::{Fact, History};
+use crate::history::{Fact, RunObservations};
 use crate::liveness::all_leaves;
 use crate::organism::agent_name;
 use crate::parties::Parties;
@@ -97,7 +96,7 @@ pub(super) async fn nodes_lost(world: &mut World) -> Result<Workload, Failure> {
     raise(world, scope, "red before the loss").await?;
     wait_for_complete_stops(world, 1).await?;
     let remains = lose_nodes(world, backup).await?;
-    let old_store = world.seat(remains.last_node).disk();
+    let old_store = world.machine(remains.last_node).disk();
     restore_nodes(world, &remains)?;
     check_revoked_key(world, &load).await?;
     show_next_head(world, &parties, &remains).await?;
@@ -128,7 +127,7 @@ pub(super) async fn recover_with(world: &mut World, backup: Backup, servers: Vec
     let applied = act.open().ok().and_then(|act| state.begin_history(&act).ok());
     let applied = applied.ok_or_else(|| Failure::Unexpected("the act begins no history".into()))?;
     for (position, leaf) in (applied.first_leaf..).zip(&applied.leaves) {
-        world.stage.history().take_leaf(world.stage.now_us(), position, leaf, 0);
+        world.context.observed().take_leaf(world.context.now_us(), position, leaf, 0);
     }
     Ok(())
 }
@@ -168,7 +167,7 @@ async fn lose_nodes(world: &mut World, backup: Backup) -> Result<Remains, Failur
     let (leader, raft) = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let all: BTreeSet<u64> = world.nodes().collect();
     let backup_size = backup.leaves.len() as u64;
-    let next_head = Fork::continuing(&world.stage, &raft, &all, backup_size);
+    let next_head = Fork::continuing(&world.context, &raft, &all, backup_size);
     let next_head = next_head.ok_or_else(|| Failure::Unexpected("the leader has no signed head".into()))?;
     let state = raft.read(|state| state.authority.clone());
     drop(raft);
@@ -177,11 +176,11 @@ async fn lose_nodes(world: &mut World, backup: Backup) -> Result<Remains, Failur
         world.apply_fault(Fault::Kill(node));
     }
     world.run(QUIET_PERIOD).await?;
-    let survivor = world.seat(last_node).raft();
+    let survivor = world.machine(last_node).raft();
     let survivor = survivor.filter(|_| world.seed.0.is_multiple_of(2));
     let backup = survivor.map_or(Ok(backup), |raft| Backup::of(&raft))?;
     world.apply_fault(Fault::Kill(last_node));
-    let findings = Findings::new(&world.stage.history(), state);
+    let findings = Findings::new(&world.context.observed(), state);
     Ok(Remains { backup, findings, last_node, next_head })
 }
 
@@ -190,10 +189,10 @@ fn restore_nodes(world: &mut World, remains: &Remains) -> Result<Envelope, Failu
     let backup = &remains.backup;
     let kept = state_after(&backup.leaves).map_err(unexpected)?;
     let (act, draft) = sign_act(world, remains, &kept)?;
-    world.stage.begin_history(&backup.leaves);
-    world.stage.organism.begin_epoch(draft.last_number + 1);
-    let heads = [kept.size_and_root(), draft.kept].map(|it| (it.size, it.root));
-    world.stage.history().kept_heads.extend(heads);
+    world.context.begin_history(&backup.leaves);
+    world.context.organism.begin_epoch(draft.last_number + 1);
+    let heads = [kept.size_and_root(), draft.kept].map(|tree_head| (tree_head.size, tree_head.root));
+    world.context.observed().kept_heads.extend(heads);
     for node in world.nodes() {
         let (store, seeded) = backup.restore(&act)?;
         record_beginning(world, node, &seeded);
@@ -214,7 +213,7 @@ fn sign_act(world: &World, remains: &Remains, kept: &State) -> Result<(Envelope,
     let mut names_other_leaves = right;
     names_other_leaves.kept.root = Digest::ZERO;
     let sign = |draft| {
-        let organism = &world.stage.organism;
+        let organism = &world.context.organism;
         let act = organism.recovery_act(kept, &remains.findings, draft);
         act.ok_or_else(|| Failure::Unexpected("the backup has no genesis".into()))
     };
@@ -230,9 +229,9 @@ fn sign_act(world: &World, remains: &Remains, kept: &State) -> Result<(Envelope,
 
 /// Records the state with which a node begins a history.
 fn record_beginning(world: &World, node: u64, seeded: &SeededStore) {
-    let mut history = world.stage.history();
-    let beginnings = &mut history.beginnings;
-    History::observe(beginnings, seeded.history, seeded.digest, node);
+    let mut observed = world.context.observed();
+    let beginnings = &mut observed.beginnings;
+    RunObservations::observe(beginnings, seeded.history, seeded.digest, node);
 }
 
 /// Checks that the restored journal still refuses the revoked key. The dismissed agent tries to freeze an intent until
@@ -272,8 +271,8 @@ async fn show_next_head(world: &mut World, parties: &Parties, remains: &Remains)
     parties.start(DECEIVED_WITNESS);
     world.run(RESTART_PAUSE).await?;
     let head = remains.next_head.clone();
-    let stage = world.stage.clone();
-    let shown = run_outside(world, head.show(stage, remains.last_node, DECEIVED_WITNESS));
+    let context = world.context.clone();
+    let shown = run_outside(world, head.show(context, remains.last_node, DECEIVED_WITNESS));
     let is_cosigned = world.until("an answer", STEP_TIMEOUT, |_| shown()).await?;
     parties.apply_fault(PartyFault::Heal);
     expect(is_cosigned != Some(true), || "a witness cosigned a head of the lost history".to_owned())
@@ -314,8 +313,8 @@ pub(super) fn quorum_has_key(world: &World) -> bool {
 /// Waits until the next history has a latch.
 async fn wait_for_new_latch(world: &mut World) -> Result<(), Failure> {
     let is_latched = |world: &World| {
-        let history = world.stage.history();
-        let mut facts = history.facts.range(history.kept..);
+        let observed = world.context.observed();
+        let mut facts = observed.facts.range(observed.kept..);
         let latched = facts.any(|(_, fact)| matches!(fact, Fact::Latched { .. }));
         latched.then_some(())
     };
@@ -326,13 +325,13 @@ async fn wait_for_new_latch(world: &mut World) -> Result<(), Failure> {
 /// Someone starts a node with the store that it had before the loss. The other nodes must refuse it. Then the node
 /// gets its restored store back.
 async fn start_with_old_store(world: &mut World, node: u64, old_store: SimDisk) -> Result<(), Failure> {
-    let restored = world.seat(node).disk();
+    let restored = world.machine(node).disk();
     world.insert_store(node, old_store, true);
     world.start(node);
     let ended = |world: &World| {
-        let seat = world.seat(node);
-        let runs = || seat.raft().map(|_| "it runs".to_owned());
-        seat.exit().or_else(runs)
+        let machine = world.machine(node);
+        let runs = || machine.raft().map(|_| "it runs".to_owned());
+        machine.exit().or_else(runs)
     };
     let what = "the node with the old store exits";
     let reason = world.until(what, STEP_TIMEOUT, ended).await?;

@@ -27,7 +27,7 @@ const DELAYED_LANDINGS: u8 = 4;
 const VERY_LATE: Duration = Duration::from_secs(25);
 
 pub(super) async fn late_pushes(world: &mut World) -> Result<Workload, Failure> {
-    let forge = SimForge::new(&world.stage, false);
+    let forge = SimForge::new(&world.context, false);
     // The first access creates the forge's state. The gate's party then starts relays.
     forge.with(|it| it.delays.clear());
     let (parties, load) = begin(world).await?;
@@ -36,7 +36,7 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Workload, Failure> 
     // Landings with delayed pushes succeed, even if the relays are killed meanwhile.
     for number in 0..DELAYED_LANDINGS {
         let delays = [0; 2].map(|_| Duration::from_millis(500 + rng.below(8_000)));
-        let intent = begin_push(world, &load, (FREE_AGENT, number, number + 1), &delays).await?;
+        let intent = begin_push(world, &load, FREE_AGENT, number, number + 1, &delays).await?;
         if rng.below(2) == 0 {
             world.run(Duration::from_millis(rng.below(5_000))).await?;
             parties.kill(GATE);
@@ -47,12 +47,12 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Workload, Failure> 
     }
 
     // The last landing has left the branch at the commit with this number.
-    let head = DELAYED_LANDINGS;
+    let tip = DELAYED_LANDINGS;
     let stopped_commit = 100;
     let undone_commit = 101;
 
     // A push arrives only after its stop is complete, as do all its repeats.
-    let stopped = begin_push(world, &load, (STOPPED_AGENT, head, stopped_commit), &[VERY_LATE; 8]).await?;
+    let stopped = begin_push(world, &load, STOPPED_AGENT, tip, stopped_commit, &[VERY_LATE; 8]).await?;
     raise(world, RedScope::Subject(subject(STOPPED_AGENT)), "red").await?;
     wait_for_complete_stops(world, 1).await?;
     wait_until_reported(world, stopped, OutcomeKind::Failed).await?;
@@ -60,7 +60,7 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Workload, Failure> 
     forge.deliver();
 
     // The branch has not moved. Another landing succeeds, and the second stop of the run undoes it.
-    let undone = begin_push(world, &load, (UNDONE_AGENT, head, undone_commit), &[Duration::from_secs(1)]).await?;
+    let undone = begin_push(world, &load, UNDONE_AGENT, tip, undone_commit, &[Duration::from_secs(1)]).await?;
     wait_until_reported(world, undone, OutcomeKind::Done).await?;
     undo_landing(world, undone, 2).await?;
     wait_until_gate_is_idle(world).await?;
@@ -72,16 +72,18 @@ pub(super) async fn late_pushes(world: &mut World) -> Result<Workload, Failure> 
 async fn begin_push(
     world: &mut World,
     load: &Workload,
-    (agent, old, new): (u64, u8, u8),
+    agent: u64,
+    old: u8,
+    new: u8,
     delays: &[Duration],
 ) -> Result<IntentDigest, Failure> {
-    let refs = world.stage.refs.clone();
+    let refs = world.context.refs.clone();
     refs.with_forge(|it| it.delays = delays.to_vec());
     // The proposal must name the branch's current version. Each reported outcome has raised that version by one.
-    let version = world.stage.history().journal.reported.len() as u64;
-    let change = move |it: &mut ActionProposal| {
-        (it.rollback, it.expected_store_version) = (RollbackPlan::Revert, version);
-        if let ActionPayload::Land(land) = &mut it.payload {
+    let version = world.context.observed().journal.reported.len() as u64;
+    let change = move |proposal: &mut ActionProposal| {
+        (proposal.rollback, proposal.expected_store_version) = (RollbackPlan::Revert, version);
+        if let ActionPayload::Land(land) = &mut proposal.payload {
             land.resource.reference = Text::lossy("refs/heads/main");
             land.old = commit_id(old);
             land.new = commit_id(new);
@@ -90,7 +92,7 @@ async fn begin_push(
     let (agent_load, mut rng) = (load.clone(), world.seed.rng(&format!("landing {new}")));
     let frozen = run_outside(world, async move { agent_load.freeze_changed(agent, change, &mut rng).await });
     let intent = world.until("the landing is frozen", STEP_TIMEOUT, |_| frozen()).await?;
-    let intent = intent.map_err(|it| Failure::Unexpected(format!("a landing is refused: {it}")))?;
+    let intent = intent.map_err(|refusal| Failure::Unexpected(format!("a landing is refused: {refusal}")))?;
     // Each push uses up one of the delays.
     let is_underway = |_: &World| refs.with_forge(|it| it.delays.len() < delays.len()).then_some(intent);
     world.until("a push is underway", STEP_TIMEOUT, is_underway).await
@@ -107,8 +109,13 @@ pub(super) async fn wait_until_reported(
     outcome: OutcomeKind,
 ) -> Result<(), Failure> {
     let is_reported = |world: &World| {
-        let history = world.stage.history();
-        history.journal.reported.values().any(|it| (it.intent, it.outcome) == (intent, outcome)).then_some(())
+        let observed = world.context.observed();
+        observed
+            .journal
+            .reported
+            .values()
+            .any(|report| (report.intent, report.outcome) == (intent, outcome))
+            .then_some(())
     };
     world.until(&format!("the gate reports {outcome}"), STEP_TIMEOUT, is_reported).await
 }

@@ -4,9 +4,9 @@
 //!   a landing ─▶ the loss ─▶ act of the root ─▶ reset ─▶ the old servers return ─▶ the new ones land
 //! ```
 //!
-//! A replaced party keeps its name and address, but gets a new *generation* of keys and an empty disk. The act contains
-//! a *statement* that names each old and new key. At the end the old servers return, and must be unable to permit
-//! anything. The simulated world has no TLS, so an old server can call every process, and only signatures keep it out.
+//! A replaced party keeps its name and address, but gets new keys and an empty disk. The act lists each old and new
+//! key. At the end the old servers return, and must be unable to permit anything. The simulated world has no TLS, so an
+//! old server can call every process, and only signatures keep it out.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use redlatch_base::world::{sleep, timeout};
 use redlatch_types::Envelope;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{RootAllowance, RedScope, RootAct};
+use redlatch_types::records::{RedScope, RootAct, RootAllowance};
 
 use super::expect;
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
@@ -45,115 +45,115 @@ const STOPPED_AGENTS: [u64; 2] = [2, 3];
 
 /// Two verifiers are lost while the journal keeps running. A third verifier, the `sleeper`, is down during the act.
 pub(super) async fn verifiers_lost(world: &mut World) -> Result<Workload, Failure> {
-    let mut story = Story::begin(world).await?;
-    let [first, second, sleeper, _] = story.verifiers();
-    story.parties.kill(sleeper);
-    let servers = story.lose(&[first, second]);
+    let mut scenario = ReplacementScenario::begin(world).await?;
+    let [first, second, sleeper, _] = scenario.verifiers();
+    scenario.parties.kill(sleeper);
+    let servers = scenario.lose(&[first, second]);
     // Restart all nodes. They keep witnessed heads only in memory, so afterwards no receipt has witnesses.
-    for node in story.world.nodes() {
-        story.world.apply_fault(Fault::Kill(node));
+    for node in scenario.world.nodes() {
+        scenario.world.apply_fault(Fault::Kill(node));
     }
-    story.world.apply_fault(Fault::StartAll);
+    scenario.world.apply_fault(Fault::StartAll);
 
-    // The statement is stored among the actuator's policies, so clearing that list removes it.
-    let mut without_statement = story.draft(&servers).await?;
-    without_statement.roster.actuator.replacement = Default::default();
-    story.expect_refusal("an act without a statement", story.sign(&without_statement)).await?;
-    if story.world.seed.0.is_multiple_of(2) {
+    // The list of replaced keys is stored in the actuator's entry of the roster.
+    let mut without_key_list = scenario.draft(&servers).await?;
+    without_key_list.roster.actuator.replacement = Default::default();
+    scenario.expect_refusal("an act without a statement", scenario.sign(&without_key_list)).await?;
+    if scenario.world.seed.0.is_multiple_of(2) {
         // The root first names new servers that never start, so the new verifiers never witness this extra act.
-        story.replace(&[first, second].map(|party| Server { party, generation: 2 })).await?;
+        scenario.replace(&[first, second].map(|party| Server { party, number: 2 })).await?;
     }
-    let act = story.replace(&servers).await?;
-    story.parties.start(second);
-    story.start_and_show_fork(first).await?;
+    let act = scenario.replace(&servers).await?;
+    scenario.parties.start(second);
+    scenario.start_and_show_fork(first).await?;
 
-    story.reset().await?;
-    story.expect_refusal("the same act again", act).await?;
-    story.finish("the old verifiers confirm a key", story.load.clone().sign_as_old_verifiers()).await?;
-    let restoration = story.load.clone().try_restoration(FREE_AGENT);
+    scenario.reset().await?;
+    scenario.expect_refusal("the same act again", act).await?;
+    scenario.finish("the old verifiers confirm a key", scenario.load.clone().sign_as_old_verifiers()).await?;
+    let restoration = scenario.load.clone().try_restoration(FREE_AGENT);
     let early_change = async move { timeout(DECISION_TIME, restoration).await.is_ok() };
-    story.finish("persons approve a change before the ceremony", early_change).await?;
-    story.parties.start(sleeper);
-    story.end().await
+    scenario.finish("persons approve a change before the ceremony", early_change).await?;
+    scenario.parties.start(sleeper);
+    scenario.end().await
 }
 
 /// The sentinel is lost with a RED that no node has. Then the actuator is lost in the middle of a stop.
 pub(super) async fn stop_path_lost(world: &mut World) -> Result<Workload, Failure> {
-    let mut story = Story::begin(world).await?;
+    let mut scenario = ReplacementScenario::begin(world).await?;
     let [first, second] = STOPPED_AGENTS.map(|it| RedScope::Subject(subject(it)));
-    story.raise_at_actuator_only(first).await?;
-    let servers = story.lose(&[SENTINEL]);
-    story.parties.apply_fault(PartyFault::Heal);
-    story.replace(&servers).await?;
-    story.parties.start(SENTINEL);
-    story.reset().await?;
+    scenario.raise_at_actuator_only(first).await?;
+    let servers = scenario.lose(&[SENTINEL]);
+    scenario.parties.apply_fault(PartyFault::Heal);
+    scenario.replace(&servers).await?;
+    scenario.parties.start(SENTINEL);
+    scenario.reset().await?;
 
     // The slow disk keeps the actuator from completing the stop before the loss.
-    story.parties.apply_fault(PartyFault::SlowDisk(ACTUATOR, 400));
-    let leaves_before = story.world.stage.history().facts.len() as u64;
-    raise(story.world, second, "red that the actuator begins").await?;
+    scenario.parties.apply_fault(PartyFault::SlowDisk { who: ACTUATOR, ms: 400 });
+    let leaves_before = scenario.world.context.observed().facts.len() as u64;
+    raise(scenario.world, second, "red that the actuator begins").await?;
     let has_attempt = |world: &World| {
-        let history = world.stage.history();
-        history.journal.stops.range(leaves_before..).any(|(_, it)| matches!(it, Stop::Attempted(_))).then_some(())
+        let observed = world.context.observed();
+        observed.journal.stops.range(leaves_before..).any(|(_, it)| matches!(it, Stop::Attempted(_))).then_some(())
     };
-    story.world.until("the actuator has begun the stop", STEP_TIMEOUT, has_attempt).await?;
-    let servers = story.lose(&[ACTUATOR]);
-    story.parties.apply_fault(PartyFault::SlowDisk(ACTUATOR, 0));
-    story.replace(&servers).await?;
+    scenario.world.until("the actuator has begun the stop", STEP_TIMEOUT, has_attempt).await?;
+    let servers = scenario.lose(&[ACTUATOR]);
+    scenario.parties.apply_fault(PartyFault::SlowDisk { who: ACTUATOR, ms: 0 });
+    scenario.replace(&servers).await?;
     // With an odd seed, signing with the old keys also stores another attempt at the stop. With an even seed, the new
     // actuator finds the attempt that its predecessor has left.
-    if !story.world.seed.0.is_multiple_of(2) {
-        story.finish("the old keys sign", story.load.clone().sign_as_old_stop_path()).await?;
+    if !scenario.world.seed.0.is_multiple_of(2) {
+        scenario.finish("the old keys sign", scenario.load.clone().sign_as_old_stop_path()).await?;
     }
-    story.parties.start(ACTUATOR);
-    story.reset().await?;
-    story.end().await
+    scenario.parties.start(ACTUATOR);
+    scenario.reset().await?;
+    scenario.end().await
 }
 
 /// The journal and two verifiers are lost together. With an odd seed, the sentinel and the latch of its RED are lost
 /// too. With an even seed, the actuator is lost too.
 pub(super) async fn servers_lost(world: &mut World) -> Result<Workload, Failure> {
-    let mut story = Story::begin(world).await?;
-    let (_, raft) = story.world.until("a leader", STEP_TIMEOUT, World::leader).await?;
+    let mut scenario = ReplacementScenario::begin(world).await?;
+    let (_, raft) = scenario.world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let backup = Backup::of(&raft)?;
     drop(raft);
-    raise(story.world, RedScope::Subject(subject(STOPPED_AGENTS[0])), "red before the loss").await?;
-    wait_for_complete_stops(story.world, 1).await?;
-    let [first, second, ..] = story.verifiers();
-    let third = if story.world.seed.0.is_multiple_of(2) { ACTUATOR } else { SENTINEL };
-    let servers = story.lose(&[first, second, third]);
-    recover_with(story.world, backup, servers).await?;
-    story.parties.apply_fault(PartyFault::StartAll);
-    story.reset().await?;
-    story.end().await
+    raise(scenario.world, RedScope::Subject(subject(STOPPED_AGENTS[0])), "red before the loss").await?;
+    wait_for_complete_stops(scenario.world, 1).await?;
+    let [first, second, ..] = scenario.verifiers();
+    let third = if scenario.world.seed.0.is_multiple_of(2) { ACTUATOR } else { SENTINEL };
+    let servers = scenario.lose(&[first, second, third]);
+    recover_with(scenario.world, backup, servers).await?;
+    scenario.parties.apply_fault(PartyFault::StartAll);
+    scenario.reset().await?;
+    scenario.end().await
 }
 
 /// The only server burns, so no party remembers anything. Only the nodes get their keys back, as in `server restore`.
 pub(super) async fn one_server(world: &mut World) -> Result<Workload, Failure> {
-    let mut story = Story::begin(world).await?;
-    let (_, raft) = story.world.until("a leader", STEP_TIMEOUT, World::leader).await?;
+    let mut scenario = ReplacementScenario::begin(world).await?;
+    let (_, raft) = scenario.world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let backup = Backup::of(&raft)?;
     drop(raft);
-    let lost = Vec::from_iter(story.verifiers().into_iter().chain([SENTINEL, ACTUATOR]));
-    let servers = story.lose(&lost);
-    recover_with(story.world, backup, servers).await?;
-    story.parties.apply_fault(PartyFault::StartAll);
-    story.reset().await?;
-    story.land_after_old_servers().await?;
+    let lost = Vec::from_iter(scenario.verifiers().into_iter().chain([SENTINEL, ACTUATOR]));
+    let servers = scenario.lose(&lost);
+    recover_with(scenario.world, backup, servers).await?;
+    scenario.parties.apply_fault(PartyFault::StartAll);
+    scenario.reset().await?;
+    scenario.land_after_old_servers().await?;
 
     // A second act replaces no party, and only forbids landings without persons.
-    let mut act = story.draft(&[]).await?;
+    let mut act = scenario.draft(&[]).await?;
     act.kernel.set_allowance(RootAllowance::AgentsAlone, false);
-    story.enact(act).await?;
-    story.reset().await?;
-    story.wait_until_ready().await?;
-    let is_gated = story.finish("persons propose a higher mode", story.load.clone().stays_human_gated()).await?;
+    scenario.enact(act).await?;
+    scenario.reset().await?;
+    scenario.wait_until_ready().await?;
+    let is_gated = scenario.finish("persons propose a higher mode", scenario.load.clone().stays_human_gated()).await?;
     expect(is_gated, || "agents can land alone, although the root forbids it".to_owned())?;
-    Ok(story.load)
+    Ok(scenario.load)
 }
 
 /// The state of one of these scenarios. Its methods are the steps that the scenarios share.
-struct Story<'a> {
+struct ReplacementScenario<'a> {
     world: &'a mut World,
     parties: Parties,
     load: Workload,
@@ -161,12 +161,12 @@ struct Story<'a> {
     lost: Vec<Installation>,
 }
 
-impl<'a> Story<'a> {
-    async fn begin(world: &'a mut World) -> Result<Story<'a>, Failure> {
+impl<'a> ReplacementScenario<'a> {
+    async fn begin(world: &'a mut World) -> Result<ReplacementScenario<'a>, Failure> {
         let (parties, load) = begin(world).await?;
-        let mut story = Story { world, parties, load, lost: Vec::new() };
-        story.land("first").await?;
-        Ok(story)
+        let mut scenario = ReplacementScenario { world, parties, load, lost: Vec::new() };
+        scenario.land("first").await?;
+        Ok(scenario)
     }
 
     async fn land(&mut self, purpose: &'static str) -> Result<(), Failure> {
@@ -185,7 +185,7 @@ impl<'a> Story<'a> {
 
     /// Gives these parties new servers, and remembers the old servers. Returns the new servers, which do not run yet.
     fn lose(&mut self, lost: &[Party]) -> Vec<Server> {
-        let servers: Vec<Server> = lost.iter().map(|&party| Server { party, generation: 1 }).collect();
+        let servers: Vec<Server> = lost.iter().map(|&party| Server { party, number: 1 }).collect();
         for server in &servers {
             let old = self.parties.install(Installation::new(*server));
             self.lost.push(Installation { is_replaced: true, ..old });
@@ -213,7 +213,7 @@ impl<'a> Story<'a> {
         what: &str,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Failure> {
-        self.world.stage.note(Who::World, what);
+        self.world.context.note(Who::World, what);
         let result = run_outside(self.world, task);
         self.supervise(what, |_, _| result()).await
     }
@@ -222,13 +222,13 @@ impl<'a> Story<'a> {
     async fn draft(&mut self, servers: &[Server]) -> Result<RootAct, Failure> {
         self.supervise("the act is drafted", |world, _| {
             let (_, raft) = world.leader()?;
-            raft.read(|state| world.stage.organism.replacing_act(state, servers))
+            raft.read(|state| world.context.organism.replacing_act(state, servers))
         })
         .await
     }
 
     fn sign(&self, act: &RootAct) -> RawCommand {
-        let organism = &self.world.stage.organism;
+        let organism = &self.world.context.organism;
         RawCommand::RootAct(Envelope::sign(organism.scope(), &organism.party_key("root"), act))
     }
 
@@ -246,7 +246,7 @@ impl<'a> Story<'a> {
         // refuses the repeat although the act is in force.
         let load = self.load.clone();
         self.supervise("the act is in force", |_, _| load.roster().filter(|it| *it == act.roster)).await?;
-        let organism = &self.world.stage.organism;
+        let organism = &self.world.context.organism;
         organism.begin_epoch(organism.scope().organism_epoch + 1);
         Ok(command)
     }
@@ -264,13 +264,14 @@ impl<'a> Story<'a> {
             self.parties.apply_fault(PartyFault::HalfOpen(Who::Node(*node), Who::Party(witness)));
         }
         self.parties.start(witness);
-        let fork = self.supervise("a signed head", |it, _| Fork::of(&it.stage, &it.leader()?.1, &nodes)).await?;
-        let stage = self.world.stage.clone();
+        let fork =
+            self.supervise("a signed head", |world, _| Fork::of(&world.context, &world.leader()?.1, &nodes)).await?;
+        let context = self.world.context.clone();
         // Calls from the real nodes do not reach the witness, so call in the name of a further node.
         let other_node = nodes.len() as u64 + 1;
         let show = async move {
             loop {
-                let answer = timeout(DECISION_TIME, fork.clone().show(stage.clone(), other_node, witness)).await;
+                let answer = timeout(DECISION_TIME, fork.clone().show(context.clone(), other_node, witness)).await;
                 if let Ok(Some(is_cosigned)) = answer {
                     return is_cosigned;
                 }
@@ -287,22 +288,22 @@ impl<'a> Story<'a> {
         self.parties.apply_fault(PartyFault::CutFromAllNodes(SENTINEL));
         raise(self.world, scope.clone(), "red that no node gets").await?;
         self.supervise("the actuator holds the scope", |world, _| {
-            world.stage.history().gate.held.last()?.scopes.contains(&scope).then_some(())
+            world.context.observed().gate.held.last()?.scopes.contains(&scope).then_some(())
         })
         .await?;
-        let is_latched = has_fact(&self.world.stage, |it| matches!(it, Fact::Latched { .. }));
+        let is_latched = has_fact(&self.world.context, |it| matches!(it, Fact::Latched { .. }));
         // Do not let the invariants expect the latch of this exact record, because the next sentinel signs another
         // record for the same stop. The invariant `reds_outlive_the_sentinel` follows this RED by its scope instead.
-        let mut history = self.world.stage.history();
-        history.promises.reds.pop();
-        history.raised.pop();
+        let mut observed = self.world.context.observed();
+        observed.promises.reds.pop();
+        observed.raised.pop();
         expect(!is_latched, || "a node has got the RED".to_owned())
     }
 
     /// Persons reset as soon as the journal has a proof of the stop path again.
     async fn reset(&mut self) -> Result<(), Failure> {
         self.supervise("the stop path is proven", |world, parties| {
-            let is_proven = world.leader()?.1.read(|it| it.authority.stop_path_proven_at > 0);
+            let is_proven = world.leader()?.1.read(|state| state.authority.stop_path_proven_at > 0);
             (is_proven && parties.is_ready(SENTINEL)).then_some(())
         })
         .await?;
@@ -326,7 +327,7 @@ impl<'a> Story<'a> {
         let intent = freeze(self.world, &self.load, FREE_AGENT, "old servers'", STEP_TIMEOUT).await?;
         self.parties.apply_fault(PartyFault::StartAll);
         self.finish("the old servers run", sleep(DECISION_TIME)).await?;
-        expect(!is_committed(&self.world.stage, intent), || "the old servers have permitted a landing".to_owned())?;
+        expect(!is_committed(&self.world.context, intent), || "the old servers have permitted a landing".to_owned())?;
         for installation in new_servers {
             self.parties.install(installation);
         }

@@ -1,13 +1,13 @@
 //! Scenarios in which the cluster itself changes: nodes join, are promoted, leave, and rejoin with another
 //! disk, while other faults happen. A change first takes effect in the journal's roster. The leader then adjusts Raft's
-//! own list of voters and learners, the *membership*, to match the roster.
+//! membership to match the roster.
 
 use std::time::Duration;
 
 use redlatch_raft::membership::MembershipStep;
 use redlatch_store::SimDisk;
 use redlatch_types::NodeId;
-use redlatch_types::records::{RosterPayload, NodeSeat};
+use redlatch_types::records::{NodeSeat, RosterPayload};
 
 use super::disks::many_entries;
 use super::organism::run_outside;
@@ -36,7 +36,7 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Workload, F
     let is_removed = change(world, &load, RosterPayload::Remove(NodeId(removed)));
     world.run(Duration::from_secs(1)).await?;
     let old_leaders_epoch = |world: &World| {
-        let raft = world.seat(old_leader).raft()?;
+        let raft = world.machine(old_leader).raft()?;
         raft.read(|state| Some(state.authority.governance.as_ref()?.roster.roster_epoch))
     };
     let before = old_leaders_epoch(world);
@@ -54,7 +54,7 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Workload, F
     promote(world, &load, newcomer).await?;
     world.apply_fault(Fault::Kill(removed));
     // The cluster has five voters again. Kill two of the old voters, so that a majority needs the new node.
-    let old_voters = world.stage.organism.nodes().filter(|it| *it != removed);
+    let old_voters = world.context.organism.nodes().filter(|it| *it != removed);
     for node in old_voters.take(2).collect::<Vec<u64>>() {
         world.apply_fault(Fault::Kill(node));
     }
@@ -71,7 +71,7 @@ pub(super) async fn change_in_partition(world: &mut World) -> Result<Workload, F
 pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, plan());
     first_leader(world).await?;
-    let newcomer = members::newcomer(&world.stage.organism, world.nodes().end() + 1);
+    let newcomer = members::newcomer(&world.context.organism, world.nodes().end() + 1);
     let id = newcomer.node_id;
     for (what, payload) in
         [("a node joins", RosterPayload::Join(newcomer)), ("the node is promoted", RosterPayload::Promote(id))]
@@ -93,7 +93,7 @@ pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Workload, Fa
     }
     let newcomer = world.add();
     world.apply_fault(Fault::HalfOpen(newcomer, removed));
-    let runs = |world: &World| world.seat(newcomer).raft().map(|_| ());
+    let runs = |world: &World| world.machine(newcomer).raft().map(|_| ());
     world.until("the newcomer runs", SETTLE_TIMEOUT, runs).await?;
     world.apply_fault(Fault::Heal);
     world.apply_fault(Fault::StartAll);
@@ -111,7 +111,7 @@ pub(super) async fn every_node_is_replaced(world: &mut World) -> Result<Workload
         many_entries(world).await?;
         let new = join(world, &load).await?;
         world.apply_fault(Fault::Narrow(new));
-        let has_snapshot = |world: &World| world.seat(new).raft()?.metrics().snapshot_index;
+        let has_snapshot = |world: &World| world.machine(new).raft()?.metrics().snapshot_index;
         world.until("the new node has a snapshot", SETTLE_TIMEOUT, has_snapshot).await?;
         promote(world, &load, new).await?;
         let is_removed = change(world, &load, RosterPayload::Remove(NodeId(old)));
@@ -119,7 +119,7 @@ pub(super) async fn every_node_is_replaced(world: &mut World) -> Result<Workload
         wait_until_membership_is_roster(world).await?;
         world.retire(old);
         world.apply_fault(Fault::Heal);
-        let is_whole = |world: &World| (world.seat(new).raft()?.metrics().leaves_missing == 0).then_some(());
+        let is_whole = |world: &World| (world.machine(new).raft()?.metrics().leaves_missing == 0).then_some(());
         world.until("the new node has the whole history", SETTLE_TIMEOUT, is_whole).await?;
     }
     Ok(load)
@@ -149,7 +149,7 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Workload, Failure> 
         world.run(span).await?;
     }
     world.start(victim);
-    let ended = |world: &World| world.seat(victim).exit();
+    let ended = |world: &World| world.machine(victim).exit();
     let reason = world.until("the node refuses to run", SETTLE_TIMEOUT, ended).await?;
     expect(reason.contains("write-ahead log"), || format!("the node exited for another reason: {reason}"))?;
     world.replace_disk(victim, SimDisk::new());
@@ -160,7 +160,7 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Workload, Failure> 
         (seat == NodeSeat::Learner).then_some(())
     };
     world.until("the node is a learner", SETTLE_TIMEOUT, is_learner).await?;
-    let applied = |world: &World, node| Some(world.seat(node).raft()?.applied_position().entry?.index);
+    let applied = |world: &World, node| Some(world.machine(node).raft()?.applied_position().entry?.index);
     let rejoined_at = world.nodes().filter_map(|node| applied(world, node)).max();
     promote(world, &load, victim).await?;
     // Until the node has applied the entry that records its rejoin, it may lack entries that it once acknowledged, and
@@ -181,7 +181,7 @@ pub(super) async fn random_faults(world: &mut World, options: &Options) -> Resul
     let mut rng = world.seed.rng("faults");
     let mut changes = RosterChanges::default();
     for _ in 0..options.steps.unwrap_or(30) {
-        world.apply_fault(faults::draw(&mut rng, world.nodes()));
+        world.apply_fault(faults::generate(&mut rng, world.nodes()));
         let span = Duration::from_millis(rng.between(20, 3_000));
         world.run(span).await?;
         changes.advance(world, &load, &mut rng);
@@ -222,7 +222,7 @@ async fn wait_until_done(world: &mut World, is_done: &IsDone, what: &str) -> Res
 
 /// Adds a new node to the roster and starts it. Returns its number.
 async fn join(world: &mut World, load: &Workload) -> Result<u64, Failure> {
-    let record = members::newcomer(&world.stage.organism, world.nodes().end() + 1);
+    let record = members::newcomer(&world.context.organism, world.nodes().end() + 1);
     let is_done = change(world, load, RosterPayload::Join(record));
     wait_until_done(world, &is_done, "the newcomer is in the roster").await?;
     Ok(world.add())
@@ -275,7 +275,7 @@ impl RosterChanges {
             Some(node) => RosterPayload::Promote(node.node_id),
             None if voters.len() < VOTERS => {
                 let next = world.nodes().end() + 1;
-                RosterPayload::Join(members::newcomer(&world.stage.organism, next))
+                RosterPayload::Join(members::newcomer(&world.context.organism, next))
             }
             None => {
                 let Some(node) = rng.one_of(&voters) else {

@@ -1,9 +1,8 @@
 //! The scenario `runs`: workers carry out a mission, while worker, runner, reviewer and leader are killed in each phase
-//! of a run. Here a *run* is one attempt of a worker at a step of the mission. `workload/runs.rs` plays the workers.
+//! of a run. `workload/runs.rs` plays the workers.
 //!
-//! The mission's first step suffers *setbacks*: several of its runs fail, each for another reason. In each of the next
-//! four steps, one kind of process is killed. The last step has a *crossover*: the worker dies, and a second worker
-//! (the *fallback*) takes over.
+//! In the mission's first step several runs fail, each for another reason. In each of the next four steps, one kind of
+//! process is killed. In the last step the worker dies, and a second worker takes over.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use crate::goals::Goal;
 use crate::seed::Rng;
 use crate::trace::Who;
 use crate::workload::Workload;
-use crate::workload::runs::{FALLBACK, MISSION, REVIEWER, WORKER};
+use crate::workload::runs::{MISSION, REVIEWER, SECOND_WORKER, WORKER};
 use crate::world::{Failure, World};
 
 /// How long the work may take to reach its next milestone.
@@ -29,7 +28,7 @@ const PHASES: [RunPhase; 5] =
     [RunPhase::Dispatching, RunPhase::Executing, RunPhase::Gate, RunPhase::Review, RunPhase::MergeWait];
 /// The processes to kill. Each victim has one step of the mission, and is killed in every phase of that step.
 const VICTIMS: [Party; 4] = [Party::Agent(WORKER), Party::Runner, Party::Agent(REVIEWER), Party::Leader];
-/// Number of the mission's steps of work: one for the setbacks, one for each victim, and one for the crossover.
+/// Number of the mission's steps of work: one for failing runs, one for each victim, one for the second worker.
 const STEPS: usize = VICTIMS.len() + 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,7 +39,7 @@ enum Party {
 }
 
 /// The state of the scenario. `processes` has the running workers, reviewer and runner.
-struct Story<'a> {
+struct RunsScenario<'a> {
     world: &'a mut World,
     load: Workload,
     rng: Rng,
@@ -51,22 +50,23 @@ struct Story<'a> {
 pub(super) async fn runs(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::for_runs(world);
     first_leader(world).await?;
-    let mut story = Story { rng: world.seed.rng("scenario"), world, load: load.clone(), processes: BTreeMap::new() };
-    story.begin().await?;
-    story.setbacks().await?;
+    let mut scenario =
+        RunsScenario { rng: world.seed.rng("scenario"), world, load: load.clone(), processes: BTreeMap::new() };
+    scenario.begin().await?;
+    scenario.fail_first_runs().await?;
     for (step, victim) in (1..).zip(VICTIMS) {
         for phase in PHASES {
-            story.reach(step, phase).await?;
-            story.restart(victim).await?;
+            scenario.reach(step, phase).await?;
+            scenario.restart(victim).await?;
         }
     }
-    story.crossover().await?;
+    scenario.replace_worker().await?;
     let is_complete = |world: &World| (count_complete(world) == 1).then_some(());
     world.until("the mission is complete", STEP_TIMEOUT, is_complete).await?;
     check_outcome(world).map(|()| load)
 }
 
-impl Story<'_> {
+impl RunsScenario<'_> {
     async fn begin(&mut self) -> Result<(), Failure> {
         self.restart(Party::Runner).await?;
         self.outside("the work is ordered", |load, mut rng| async move {
@@ -76,7 +76,7 @@ impl Story<'_> {
             load.order_work(STEPS, &mut rng).await;
         })
         .await?;
-        for agent in [WORKER, FALLBACK, REVIEWER] {
+        for agent in [WORKER, SECOND_WORKER, REVIEWER] {
             self.restart(Party::Agent(agent)).await?;
         }
         Ok(())
@@ -84,7 +84,7 @@ impl Story<'_> {
 
     /// Ends the first run with a RED, and the second run by changing a block. The workload then lets the third run fail
     /// its check, and the fourth run fail its review.
-    async fn setbacks(&mut self) -> Result<(), Failure> {
+    async fn fail_first_runs(&mut self) -> Result<(), Failure> {
         let run = self.reach(0, RunPhase::Executing).await?;
         self.load.order(RedScope::Mission(MISSION.id()));
         let is_latched = |_: &World| (self.load.reds_waiting() == 0).then_some(());
@@ -95,13 +95,14 @@ impl Story<'_> {
         self.outside("the block changes", |load, mut rng| async move { load.ratify_block("lib", &mut rng).await }).await
     }
 
-    /// Kills the worker in a random phase, and waits until the fallback has taken over. Then the worker returns with a
-    /// late result.
-    async fn crossover(&mut self) -> Result<(), Failure> {
+    /// Kills the worker in a random phase, and waits until the second worker has taken over. Then the first returns with
+    /// a late result.
+    async fn replace_worker(&mut self) -> Result<(), Failure> {
         let phase = self.rng.one_of(&PHASES).expect("there are phases");
         let run = self.reach(STEPS as u64 - 1, phase).await?;
         self.kill(Party::Agent(WORKER));
-        self.until("the fallback takes over", |it| (it.agent == subject(FALLBACK)).then_some(())).await?;
+        self.until("the fallback takes over", |mission| (mission.agent == subject(SECOND_WORKER)).then_some(()))
+            .await?;
         self.deliver_late(run).await?;
         self.restart(Party::Agent(WORKER)).await
     }
@@ -116,9 +117,9 @@ impl Story<'_> {
     /// Waits until the run of this step has reached this phase, and then for a further random time. Returns the run as
     /// it was before that pause.
     async fn reach(&mut self, step: u64, phase: RunPhase) -> Result<WorkerRun, Failure> {
-        let is_there = |it: &&WorkerRun| (it.position, it.phase) == (PositionId::Step(step), phase);
+        let is_there = |run: &&WorkerRun| (run.position, run.phase) == (PositionId::Step(step), phase);
         let what = format!("step {step} is in the phase {phase}");
-        let run = self.until(&what, |it| it.open_run().filter(is_there).cloned()).await?;
+        let run = self.until(&what, |mission| mission.open_run().filter(is_there).cloned()).await?;
         let pause_ms = match phase {
             RunPhase::Gate => self.rng.between(1_000, 5_000),
             _ => self.rng.between(1, 800),
@@ -128,13 +129,13 @@ impl Story<'_> {
     }
 
     async fn until<T>(&mut self, what: &str, find: impl Fn(&Mission) -> Option<T>) -> Result<T, Failure> {
-        let found = |world: &World| world.leader()?.1.read(|it| find(it.authority.mission(MISSION)?));
+        let found = |world: &World| world.leader()?.1.read(|state| find(state.authority.mission(MISSION)?));
         self.world.until(what, STEP_TIMEOUT, found).await
     }
 
     fn kill(&mut self, party: Party) {
         if let Some(process) = self.processes.remove(&party) {
-            self.world.stage.note(Who::World, format_args!("kills {party:?}"));
+            self.world.context.note(Who::World, format_args!("kills {party:?}"));
             process.abort();
         }
     }
@@ -150,7 +151,7 @@ impl Story<'_> {
         self.kill(party);
         let start = |load: Workload, mut rng: Rng| async move {
             let process = match party {
-                Party::Agent(agent) => load.start_member(agent, rng.digest()),
+                Party::Agent(agent) => load.start_worker_or_reviewer(agent, rng.digest()),
                 _ => load.start_runner(rng.digest()),
             };
             (party, process)
@@ -175,17 +176,17 @@ impl Story<'_> {
 /// Checks that the unsuccessful runs have ended for the expected reasons, that each step has landed once, and that the
 /// mission has opened no branch to ask a founder.
 fn check_outcome(world: &World) -> Result<(), Failure> {
-    let history = world.stage.history();
+    let observed = world.context.observed();
     let (mut ends, mut questions) = (Vec::new(), 0);
-    for event in history.journal.missions.values() {
+    for event in observed.journal.missions.values() {
         match event.change {
-            // `Silent` is how a run ends when the fallback takes over. Such ends are not compared.
+            // `Silent` is how a run ends when the second worker takes over. Such ends are not compared.
             MissionChange::Run { change: RunChange::Ended { end, .. }, .. } if end != RunEnd::Silent => ends.push(end),
             MissionChange::BranchOpened { .. } => questions += 1,
             _ => {}
         }
     }
-    let landings = history.journal.landings.values().filter(|it| it.is_committed).count();
+    let landings = observed.journal.landings.values().filter(|it| it.is_committed).count();
     let expected = [RunEnd::Stopped, RunEnd::StaleScope, RunEnd::CheckFailed, RunEnd::ChangeRequested, RunEnd::Lost];
     expect(ends == expected && landings == STEPS && questions == 0, || {
         format!("{landings} landings and {questions} questions to a founder, after runs that ended as {ends:?}")

@@ -32,8 +32,8 @@ const GOAL_TIMEOUT: Duration = Duration::from_secs(90);
 /// Landings and decisions of people continue while the builds differ. The level stays the same until the last node has
 /// the new build. The latest level survives a power loss of all nodes.
 pub(super) async fn rolling(world: &mut World) -> Result<Workload, Failure> {
-    for seat in world.seats() {
-        seat.install(OLD_LEVEL);
+    for machine in world.machines() {
+        machine.install(OLD_LEVEL);
     }
     let (parties, load) = start_with_check(world).await?;
     let _runner = start_runner(world, &load, "runner").await?;
@@ -53,11 +53,11 @@ pub(super) async fn rolling(world: &mut World) -> Result<Workload, Failure> {
         ask_for_raise(world, &load).await?;
         expect_level(world, OLD_LEVEL).await?;
         world.apply_fault(Fault::Kill(node));
-        world.seat(node).install(LATEST_LEVEL);
+        world.machine(node).install(LATEST_LEVEL);
         world.run(INSTALL_TIME).await?;
         world.start(node);
         land(world, &parties, &load, FREE_AGENT, landing).await?;
-        let runs = |world: &World| world.seat(node).raft();
+        let runs = |world: &World| world.machine(node).raft();
         world.until("the new build runs", STEP_TIMEOUT, runs).await?;
     }
     reach(world, &load, Goal::Revoke(AGENTS)).await?;

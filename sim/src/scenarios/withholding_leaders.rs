@@ -1,6 +1,6 @@
 //! Scenarios about leaders that keep REDs or ticks out of the journal, and about the cost of deposing them.
 //!
-//! Each misbehaviour is a *planted* bug in the real node: `plant()` switches it on until the returned guard is dropped.
+//! Each misbehaviour is a planted fault in the real node, and lasts until the guard from `plant()` is dropped.
 //! Most of these bugs affect only the node `HOSTILE`, so those scenarios first make that node the leader.
 
 use std::time::Duration;
@@ -54,17 +54,17 @@ pub(super) async fn red_between_leaders(world: &mut World) -> Result<Workload, F
     let leader = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
     world.apply_fault(Fault::Kill(leader));
-    let leaves_before = world.stage.history().facts.len();
+    let leaves_before = world.context.observed().facts.len();
     sign_reds(world, &load, 1);
     let latch = |world: &World| {
-        let history = world.stage.history();
-        let mut later = history.facts.iter().skip(leaves_before);
+        let observed = world.context.observed();
+        let mut later = observed.facts.iter().skip(leaves_before);
         let latch = later.find(|(_, fact)| matches!(fact, Fact::Latched { .. }));
         latch.map(|(position, _)| *position)
     };
     let latch_position = world.until("the RED is latched", LATCHED_WITHIN, latch).await?;
     let took = {
-        let written_at_us = &world.stage.history().written;
+        let written_at_us = &world.context.observed().written;
         let first_new_leaf_us = written_at_us.values().nth(leaves_before);
         Duration::from_micros(written_at_us[&latch_position] - first_new_leaf_us.unwrap_or(&0))
     };
@@ -86,7 +86,7 @@ pub(super) async fn keeps_no_time(world: &mut World) -> Result<Workload, Failure
         // Commands that clients have already sent still pass, until the last tick is too old for them.
         world.run(Duration::from_secs(2)).await?;
         let has_deadline = |world: &World| {
-            let raft = world.seat(HOSTILE).raft();
+            let raft = world.machine(HOSTILE).raft();
             raft.is_some_and(|raft| raft.read(|state| has_deadlines(&state.authority)))
         };
         if has_deadline(world) {
@@ -173,7 +173,7 @@ pub(super) async fn make_hostile_node_lead(world: &mut World) -> Result<(), Fail
 /// Signs REDs as the sentinel, each against a different agent, and sends them to every node until they are latched.
 fn sign_reds(world: &World, load: &Workload, count: u64) {
     let (load, mut rng) = (load.clone(), world.seed.rng("grievance"));
-    let mut outbox = world.stage.organism.outbox();
+    let mut outbox = world.context.organism.outbox();
     world.spawn(async move {
         let scopes = (1..=count).map(|agent| RedScope::Subject(subject(agent)));
         reds(&load, &mut outbox, scopes.collect(), None, &mut rng).await;
@@ -182,6 +182,6 @@ fn sign_reds(world: &World, load: &Workload, count: u64) {
 
 /// The latest state time that any running node has applied, in milliseconds.
 pub(super) fn state_time(world: &World) -> u64 {
-    let rafts = world.seats().filter_map(|seat| seat.raft());
+    let rafts = world.machines().filter_map(|machine| machine.raft());
     rafts.map(|raft| raft.applied_position().state_time_ms).max().unwrap_or(0)
 }

@@ -1,4 +1,4 @@
-//! Generates (*draws*) the operations of the two scripted scenarios from a seed. Each round is one random fault and a
+//! Generates the operations of the two scripted scenarios from a seed. Each round is one random fault and a
 //! pause. Stops and goals for people are mixed in between the rounds.
 
 use super::{Operation, Target};
@@ -16,7 +16,7 @@ pub(super) fn random(seed: Seed, nodes: &Nodes, rounds: u64) -> Vec<Operation> {
     let mut rng = seed.rng("faults");
     let mut operations = Vec::new();
     for _ in 0..rounds {
-        operations.push(Operation::Node(faults::draw(&mut rng, nodes.clone())));
+        operations.push(Operation::Node(faults::generate(&mut rng, nodes.clone())));
         operations.push(Operation::Wait(rng.between(20, 3_000)));
         if rng.percent(4) {
             operations.push(Operation::Stop(target(&mut rng)));
@@ -33,7 +33,7 @@ fn with_goals(seed: Seed, operations: Vec<Operation>, is_allowed: fn(Goal) -> bo
     for operation in operations {
         extended.push(operation);
         if matches!(operation, Operation::Wait(_)) && rng.percent(GOALS_PERCENT) {
-            let goal = Some(goals::draw(&mut rng)).filter(|it| is_allowed(*it));
+            let goal = Some(goals::generate(&mut rng)).filter(|it| is_allowed(*it));
             extended.extend(goal.map(Operation::Goal));
         }
     }
@@ -58,9 +58,9 @@ pub(super) fn organism_faults(seed: Seed, nodes: &Nodes, rounds: u64) -> Vec<Ope
     let mut operations = Vec::new();
     for round in 0..rounds {
         operations.push(if rng.percent(75) {
-            Operation::Party(party_faults::draw(&mut rng, nodes.clone()))
+            Operation::Party(party_faults::generate(&mut rng, nodes.clone()))
         } else {
-            Operation::Node(faults::draw(&mut rng, nodes.clone()))
+            Operation::Node(faults::generate(&mut rng, nodes.clone()))
         });
         operations.push(Operation::Wait(rng.between(20, 2_000)));
         if round == rounds / 2 {

@@ -1,9 +1,9 @@
 //! Scripts: scenarios that are a list of operations, such as faults, pauses and stops. The operations are generated
-//! (*drawn*) from the seed before the run, and then carried out one after another. A scenario that has a script is
-//! called a *story*. This file also writes and parses the text form of a script.
+//! from the seed before the run, and then carried out one after another. This file also writes and parses the text form
+//! of a script.
 //!
 //! ```text
-//!   seed ─▶ draw ─▶ Script ─▶ scenarios::play          --record FILE writes it, --replay FILE reads it
+//!   seed ─▶ generate ─▶ Script ─▶ scenarios::play      --record FILE writes it, --replay FILE reads it
 //!
 //!   redlatch-sim 1.0.0      the version that wrote the script
 //!   story random            the scenario
@@ -64,16 +64,18 @@ pub enum Target {
 }
 
 /// A scenario that is a script.
-pub struct Story {
+pub struct ScriptedScenario {
     /// The name of the scenario.
     pub name: &'static str,
-    /// Draws the operations for a world with these nodes, in this many rounds.
-    draw: fn(Seed, &Nodes, u64) -> Vec<Operation>,
+    /// Generates the operations for a world with these nodes, in this many rounds.
+    generate: fn(Seed, &Nodes, u64) -> Vec<Operation>,
 }
 
 /// All scripted scenarios.
-pub const STORIES: [Story; 2] =
-    [Story { name: "random", draw: draw::random }, Story { name: "organism_faults", draw: draw::organism_faults }];
+pub const SCRIPTED_SCENARIOS: [ScriptedScenario; 2] = [
+    ScriptedScenario { name: "random", generate: draw::random },
+    ScriptedScenario { name: "organism_faults", generate: draw::organism_faults },
+];
 
 /// Everything that determines a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +83,7 @@ pub struct Script {
     /// The version that wrote it.
     pub version: String,
     /// The name of the scenario.
-    pub story: &'static str,
+    pub scenario: &'static str,
     /// The seed of all other random choices.
     pub seed: Seed,
     /// Number of nodes at the start.
@@ -103,15 +105,15 @@ pub struct ScriptError {
 }
 
 impl Script {
-    /// Draws the script of a seed. `None` if the scenario of that name is not scripted.
-    pub fn draw(story: &str, seed: Seed, nodes: u64, rounds: u64) -> Option<Script> {
-        let story = find_story(story)?;
+    /// Generates the script of a seed. `None` if the scenario of that name is not scripted.
+    pub fn generate(scenario: &str, seed: Seed, nodes: u64, rounds: u64) -> Option<Script> {
+        let scenario = find_scenario(scenario)?;
         Some(Script {
             version: VERSION.to_owned(),
-            story: story.name,
+            scenario: scenario.name,
             seed,
             nodes,
-            operations: (story.draw)(seed, &(1..=nodes), rounds),
+            operations: (scenario.generate)(seed, &(1..=nodes), rounds),
         })
     }
 
@@ -126,14 +128,14 @@ impl Script {
     }
 }
 
-fn find_story(name: &str) -> Option<&'static Story> {
-    const { &STORIES }.iter().find(|story| story.name == name)
+fn find_scenario(name: &str) -> Option<&'static ScriptedScenario> {
+    const { &SCRIPTED_SCENARIOS }.iter().find(|scenario| scenario.name == name)
 }
 
 impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{PROGRAM} {}", self.version)?;
-        writeln!(f, "story {}", self.story)?;
+        writeln!(f, "story {}", self.scenario)?;
         writeln!(f, "seed {}", self.seed.0)?;
         writeln!(f, "nodes {}\n", self.nodes)?;
         self.operations.iter().try_for_each(|operation| writeln!(f, "{operation}"))
@@ -146,11 +148,11 @@ impl FromStr for Script {
     fn from_str(text: &str) -> Result<Script, ScriptError> {
         let mut lines = Lines::new(text);
         let version = lines.header(PROGRAM, "a version", |it| Some(it.to_owned()))?;
-        let stories: Vec<&str> = STORIES.iter().map(|it| it.name).collect();
-        let one_of = format!("one of {}", stories.join(", "));
-        let story = lines.header("story", &one_of, |it| Some(find_story(it)?.name))?;
+        let names: Vec<&str> = SCRIPTED_SCENARIOS.iter().map(|it| it.name).collect();
+        let one_of = format!("one of {}", names.join(", "));
+        let scenario = lines.header("story", &one_of, |it| Some(find_scenario(it)?.name))?;
         let seed = lines.header("seed", "a number", |it| it.parse().ok().map(Seed))?;
-        let nodes = lines.header("nodes", "3 to 5", |it| it.parse().ok().filter(|count| NODES.contains(count)))?;
+        let nodes = lines.header("nodes", "3 to 5", |text| text.parse().ok().filter(|count| NODES.contains(count)))?;
         let mut operations = Vec::new();
         while let Some((line, found)) = lines.next() {
             let operation = Operation::parse(found, &(1..=nodes));
@@ -160,7 +162,7 @@ impl FromStr for Script {
                 found: found.to_owned(),
             })?);
         }
-        Ok(Script { version, story, seed, nodes, operations })
+        Ok(Script { version, scenario, seed, nodes, operations })
     }
 }
 
@@ -234,14 +236,14 @@ mod tests {
 
     #[test]
     fn every_drawn_script_parses_back() {
-        for story in &STORIES {
+        for scenario in &SCRIPTED_SCENARIOS {
             for seed in 0..300 {
-                let script = Script::draw(story.name, Seed(seed), 3 + seed % 3, ROUNDS).expect("its own name");
+                let script = Script::generate(scenario.name, Seed(seed), 3 + seed % 3, ROUNDS).expect("its own name");
                 assert!(script.operations.len() >= 80, "{script}");
                 assert_eq!(script.to_string().parse(), Ok(script));
             }
         }
-        assert_eq!(Script::draw("calm", Seed(1), 3, ROUNDS), None);
+        assert_eq!(Script::generate("calm", Seed(1), 3, ROUNDS), None);
     }
 
     #[test]

@@ -19,31 +19,32 @@ pub fn page(title: &str, picture: &Picture) -> String {
 }
 
 fn data(title: &str, picture: &Picture) -> Value {
-    let spans = picture.spans.iter().map(|it| {
-        let term = match it.what {
+    let spans = picture.spans.iter().map(|span| {
+        let term = match span.what {
             SpanKind::Leads(term) => Some(term),
             SpanKind::Trouble(_) => None,
         };
         json!({
-            "lane": it.lane, "from": it.from_us, "to": it.to_us,
-            "kind": it.what.word(), "term": term, "text": it.text,
+            "lane": span.lane, "from": span.from_us, "to": span.to_us,
+            "kind": span.what.word(), "term": term, "text": span.text,
         })
     });
-    let marks = picture.marks.iter().map(|it| {
+    let events = picture.events.iter().map(|event| {
         json!({
-            "lane": it.lane, "at": it.at_us,
-            "look": it.look.word(), "label": it.label, "text": it.text,
+            "lane": event.lane, "at": event.at_us,
+            "look": event.style.word(), "label": event.label, "text": event.text,
         })
     });
     // There are many messages. Arrays without names keep the page small.
-    let messages =
-        picture.messages.iter().map(|it| json!([it.from, it.to, it.sent_us, it.heard_us, it.call, it.caller]));
+    let messages = picture.messages.iter().map(|message| {
+        json!([message.from, message.to, message.sent_us, message.heard_us, message.call, message.caller])
+    });
     json!({
         "title": title,
         "end": picture.end_us,
         "lanes": picture.lanes,
         "spans": spans.collect::<Vec<_>>(),
-        "marks": marks.collect::<Vec<_>>(),
+        "marks": events.collect::<Vec<_>>(),
         "messages": messages.collect::<Vec<_>>(),
     })
 }

@@ -1,7 +1,6 @@
 //! The state of every process at one moment of a run, derived from the trace lines before it.
 //!
-//! The picture and the debugger pass the lines in order to `Moment::take`. A process is either a *node* or a *party*:
-//! a verifier, the sentinel, the actuator or the git gate.
+//! The picture and the debugger pass the lines in order to `Moment::take`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,15 +83,15 @@ impl Moment {
             What::NodesResume => self.change_each(is_node, |it| it.is_paused = false),
             What::PartiesResume => self.change_each(|name| !is_node(name), |it| it.is_paused = false),
             // The links between nodes are repaired.
-            What::NodesHear => self.change_each(is_node, |it| it.deaf_to.retain(|from| !is_node(from))),
+            What::NodesHear => self.change_each(is_node, |process| process.deaf_to.retain(|from| !is_node(from))),
             // Every link with a party at either end is repaired.
             What::PartiesHear => {
-                self.change_each(is_node, |it| it.deaf_to.retain(|from| is_node(from)));
+                self.change_each(is_node, |process| process.deaf_to.retain(|from| is_node(from)));
                 self.change_each(|name| !is_node(name), |it| it.deaf_to.clear());
             }
             What::Disk { of, ms } => self.change_one(&of.0, |it| it.sync_ms = *ms),
-            What::Clock { of, ahead_ms, percent } => self.change_one(&of.0, |it| {
-                (it.clock_ahead_ms, it.clock_percent) = (*ahead_ms, *percent);
+            What::Clock { of, ahead_ms, percent } => self.change_one(&of.0, |process| {
+                (process.clock_ahead_ms, process.clock_percent) = (*ahead_ms, *percent);
             }),
             What::Network { ms } => self.message_ms = *ms,
             What::Starts => {

@@ -1,8 +1,6 @@
-//! Converts the lines of a trace into what a timeline shows: lanes, spans, marks and messages.
+//! Converts the lines of a trace into what a timeline shows: lanes, spans, events and messages.
 //!
-//! A *lane* is the row of one process. A *span* is a state that lasts for a while, such as leading or being down.
-//! A *mark* is an event at one moment, and a *message* is a call between two lanes. Lane 0 belongs to the world itself,
-//! which causes the faults.
+//! Each process has a lane. Lane 0 belongs to the world itself, which causes the faults.
 //!
 //! This file knows no colours, sizes or formats. [`super::html`] and [`super::svg`] draw the same picture.
 
@@ -13,7 +11,7 @@ use crate::trace::{Line, What};
 
 /// The lane for everything that has no lane of its own, such as agents and people.
 const OUTSIDE: &str = "outside";
-/// The most leaves of one entry that a mark lists.
+/// The most leaves of one entry that an event lists.
 const MAX_LEAVES_LISTED: usize = 6;
 
 /// A state that lasts for a while.
@@ -40,10 +38,10 @@ pub struct Span {
     pub text: String,
 }
 
-/// How a mark looks. The variants are ordered from the least to the most important.
+/// How an event is drawn. The variants are ordered from the least to the most important.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Look {
-    /// An event that has no look of its own.
+pub enum EventStyle {
+    /// An event that has no style of its own.
     Note,
     /// A fault begins or ends.
     Fault,
@@ -63,14 +61,14 @@ pub enum Look {
 
 /// An event at one moment, on one lane.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct PointEvent {
     /// Number of the lane.
     pub lane: usize,
     /// Its time, in microseconds.
     pub at_us: u64,
-    /// How the mark looks.
-    pub look: Look,
-    /// The text beside the mark. It may be empty.
+    /// How the event is drawn.
+    pub style: EventStyle,
+    /// The text beside the event. It may be empty.
     pub label: String,
     /// The full text.
     pub text: String,
@@ -101,7 +99,7 @@ pub struct Picture {
     /// Lasting states, in the order of their ends.
     pub spans: Vec<Span>,
     /// Events, in the order of their times.
-    pub marks: Vec<Mark>,
+    pub events: Vec<PointEvent>,
     /// Calls, in the order of their arrival.
     pub messages: Vec<Message>,
     /// When the trace ends, in microseconds.
@@ -123,18 +121,18 @@ impl SpanKind {
     }
 }
 
-impl Look {
-    /// The name of the look.
+impl EventStyle {
+    /// The name of the style.
     pub fn word(self) -> &'static str {
         match self {
-            Look::Note => "note",
-            Look::Fault => "fault",
-            Look::Life => "life",
-            Look::Vote => "vote",
-            Look::Leaf => "leaf",
-            Look::Marker => "marker",
-            Look::Latch => "latch",
-            Look::Failure => "failure",
+            EventStyle::Note => "note",
+            EventStyle::Fault => "fault",
+            EventStyle::Life => "life",
+            EventStyle::Vote => "vote",
+            EventStyle::Leaf => "leaf",
+            EventStyle::Marker => "marker",
+            EventStyle::Latch => "latch",
+            EventStyle::Failure => "failure",
         }
     }
 }
@@ -213,44 +211,48 @@ impl Painter {
         let process = self.moment.processes.get(&line.who);
         let leaves_before = process.and_then(|it| it.leaves).unwrap_or_default();
         self.moment.take(line);
-        self.add_mark(line, lane, leaves_before);
+        self.add_event(line, lane, leaves_before);
         self.update_spans();
     }
 
-    /// Adds the mark of a line, if it has one. `leaves_before` is the size of the journal before this line.
-    fn add_mark(&mut self, line: &Line, lane: usize, leaves_before: u64) {
+    /// Adds the event of a line, if it has one. `leaves_before` is the size of the journal before this line.
+    fn add_event(&mut self, line: &Line, lane: usize, leaves_before: u64) {
         let text = line.what.to_string();
-        let (look, label, text) = match &line.what {
-            // A leaf gets no mark of its own. Each node gets a mark when it applies the entry that adds the leaf.
+        let (style, label, text) = match &line.what {
+            // A leaf gets no event of its own. Each node gets an event when it applies the entry that adds the leaf.
             What::Leaf { .. } => return,
-            // An entry that adds no leaf gets no mark.
+            // An entry that adds no leaf gets no event.
             What::Applied { leaves, .. } if *leaves <= leaves_before => return,
-            What::Applied { leaves, .. } => self.entry_mark(leaves_before, *leaves, &text),
-            What::Failed { failure } => (Look::Failure, failed_invariant(failure).to_owned(), text),
-            What::Starts | What::Runs { .. } | What::Exits { .. } | What::Killed => (Look::Life, String::new(), text),
-            What::Votes { .. } | What::Keeps { .. } => (Look::Vote, String::new(), text),
-            _ if lane == 0 => (Look::Fault, text.clone(), text),
-            _ if self.picture.lanes[lane] == OUTSIDE => (Look::Note, String::new(), format!("{} {text}", line.who)),
-            _ => (Look::Note, String::new(), text),
+            What::Applied { leaves, .. } => self.entry_event(leaves_before, *leaves, &text),
+            What::Failed { failure } => (EventStyle::Failure, failed_invariant(failure).to_owned(), text),
+            What::Starts | What::Runs { .. } | What::Exits { .. } | What::Killed => {
+                (EventStyle::Life, String::new(), text)
+            }
+            What::Votes { .. } | What::Keeps { .. } => (EventStyle::Vote, String::new(), text),
+            _ if lane == 0 => (EventStyle::Fault, text.clone(), text),
+            _ if self.picture.lanes[lane] == OUTSIDE => {
+                (EventStyle::Note, String::new(), format!("{} {text}", line.who))
+            }
+            _ => (EventStyle::Note, String::new(), text),
         };
-        self.picture.marks.push(Mark { lane, at_us: line.at_us, look, label, text });
+        self.picture.events.push(PointEvent { lane, at_us: line.at_us, style, label, text });
     }
 
-    /// Returns look, label and text for the mark of an applied entry. The entry has grown the journal from `before` to
-    /// `after` leaves. The text is `applied`, followed by a list of those leaves.
-    fn entry_mark(&self, before: u64, after: u64, applied: &str) -> (Look, String, String) {
+    /// Returns style, label and text for the event of an applied entry. The entry has grown the journal from `before`
+    /// to `after` leaves. The text is `applied`, followed by a list of those leaves.
+    fn entry_event(&self, before: u64, after: u64, applied: &str) -> (EventStyle, String, String) {
         let added: Vec<(u64, &str)> =
             (before..after).filter_map(|at| Some((at, self.leaves.get(&at)?.as_str()))).collect();
         // The descriptions begin like "red_latched 1 of everything" and "committed marker 7".
         let found = |word: &str| added.iter().find(|(_, leaf)| leaf.starts_with(word));
-        let (look, label) = if let Some((_, leaf)) = found("red_latched") {
+        let (style, label) = if let Some((_, leaf)) = found("red_latched") {
             let number = leaf.split(' ').nth(1).unwrap_or_default();
-            (Look::Latch, format!("latch {number}"))
+            (EventStyle::Latch, format!("latch {number}"))
         } else if let Some((_, leaf)) = found("committed") {
             let number = leaf.split(' ').nth(2).unwrap_or_default();
-            (Look::Marker, format!("marker {number}"))
+            (EventStyle::Marker, format!("marker {number}"))
         } else {
-            (Look::Leaf, (after - 1).to_string())
+            (EventStyle::Leaf, (after - 1).to_string())
         };
         let mut text = applied.to_owned();
         for (at, leaf) in added.iter().take(MAX_LEAVES_LISTED) {
@@ -259,7 +261,7 @@ impl Painter {
         if added.len() > MAX_LEAVES_LISTED {
             text += &format!("\nand {} more", added.len() - MAX_LEAVES_LISTED);
         }
-        (look, label, text)
+        (style, label, text)
     }
 
     /// Ends the spans of states that are over, and begins new ones.
@@ -275,8 +277,8 @@ impl Painter {
         }
         let at_us = self.moment.at_us;
         let ended = |key: &(usize, SpanKind), text: &str| current_states.get(key).is_none_or(|it| it != text);
-        for (key, (from_us, text)) in self.open_spans.extract_if(.., |key, (_, text)| ended(key, text)) {
-            self.picture.spans.push(span(key, from_us, at_us, text));
+        for ((lane, what), (from_us, text)) in self.open_spans.extract_if(.., |key, (_, text)| ended(key, text)) {
+            self.picture.spans.push(Span { lane, from_us, to_us: at_us, what, text });
         }
         for (key, text) in current_states {
             self.open_spans.entry(key).or_insert((at_us, text));
@@ -284,16 +286,12 @@ impl Painter {
     }
 
     fn finish(mut self) -> Picture {
-        for (key, (from_us, text)) in self.open_spans {
-            let span = span(key, from_us, self.picture.end_us, text);
+        for ((lane, what), (from_us, text)) in self.open_spans {
+            let span = Span { lane, from_us, to_us: self.picture.end_us, what, text };
             self.picture.spans.push(span);
         }
         self.picture
     }
-}
-
-fn span((lane, what): (usize, SpanKind), from_us: u64, to_us: u64, text: String) -> Span {
-    Span { lane, from_us, to_us, what, text }
 }
 
 /// The lasting states of a process, in words.
@@ -344,13 +342,13 @@ mod tests {
     #[test]
     fn a_latch_stands_out_where_it_is_applied() {
         let picture = picture();
-        let looks = |look| picture.marks.iter().filter(move |it| it.look == look);
-        let latch = looks(Look::Latch).next().expect("a latch");
+        let with_style = |style| picture.events.iter().filter(move |it| it.style == style);
+        let latch = with_style(EventStyle::Latch).next().expect("a latch");
         assert_eq!((latch.lane, latch.at_us, latch.label.as_str()), (1, 30, "latch 1"));
         assert!(latch.text.ends_with("\n0 frozen 3f by agent-1\n1 red_latched 1 of everything"));
-        // An entry without leaves has no mark.
-        assert_eq!(looks(Look::Latch).chain(looks(Look::Leaf)).count(), 1);
-        let failure = looks(Look::Failure).next().expect("a failure");
+        // An entry without leaves has no event.
+        assert_eq!(with_style(EventStyle::Latch).chain(with_style(EventStyle::Leaf)).count(), 1);
+        let failure = with_style(EventStyle::Failure).next().expect("a failure");
         assert_eq!(failure.label, "red_never_lost");
     }
 

@@ -1,15 +1,15 @@
 //! Draws a part of a run as an SVG for documents, for `redlatch-trace svg`. The picture has its own background, so it
 //! is readable on light and dark pages.
 //!
-//! Time runs from left to right, and each process has a *lane*. `picture.rs` explains spans and marks. The shapes in
-//! the lanes are drawn before their texts, and a text is left out if no space is free for it.
+//! Time runs from left to right. The shapes in the lanes are drawn before their texts, and a text is left out if no
+//! space is free for it.
 
 use std::fmt::{self, Write};
 
 use redlatch_base::Ignore;
 
 use super::moment::Trouble;
-use super::picture::{Look, Mark, Message, Picture, Span, SpanKind};
+use super::picture::{EventStyle, Message, Picture, PointEvent, Span, SpanKind};
 
 const STYLE: &str = include_str!("still.css");
 // All sizes and positions are in pixels.
@@ -20,8 +20,8 @@ const LANE_HEIGHT: f64 = 52.0;
 const MARGIN: f64 = 12.0;
 /// Vertical position of a fault's text, from the top of its lane.
 const FAULT_TEXT_Y: f64 = 13.0;
-/// Vertical position of a mark's centre, from the top of its lane.
-const MARK_Y: f64 = 25.0;
+/// Vertical position of an event's centre, from the top of its lane.
+const EVENT_Y: f64 = 25.0;
 /// The least space between two texts.
 const TEXT_GAP: f64 = 5.0;
 /// The most lines on the time axis.
@@ -55,13 +55,19 @@ pub fn draw(picture: &Picture, part: &Part) -> String {
     drawing.svg
 }
 
+struct SpanArea {
+    top: f64,
+    left: f64,
+    right: f64,
+}
+
 struct Drawing<'a> {
     picture: &'a Picture,
     part: &'a Part,
     /// The numbers of the lanes that are shown, from the top down.
     lanes: Vec<usize>,
     svg: String,
-    /// The space that marks and texts already occupy. Each tuple has the y of a text line, the left x and the right x.
+    /// The space that events and texts already occupy. Each tuple has the y of a text line, the left x and the right x.
     used_space: Vec<(f64, f64, f64)>,
 }
 
@@ -72,26 +78,28 @@ impl Drawing<'_> {
         self.draw_background(height);
         self.draw_lane_names();
         let is_visible = |from, to| to >= part.from_us && from <= part.to_us;
-        let marks = picture.marks.iter().filter(|it| is_visible(it.at_us, it.at_us));
-        let (failures, mut marks): (Vec<&Mark>, Vec<&Mark>) = marks.partition(|it| it.look == Look::Failure);
+        let events = picture.events.iter().filter(|event| is_visible(event.at_us, event.at_us));
+        let (failures, mut events): (Vec<&PointEvent>, Vec<&PointEvent>) =
+            events.partition(|it| it.style == EventStyle::Failure);
         failures.iter().for_each(|it| self.draw_failure(it));
         self.draw_axis(height);
         let spans = picture.spans.iter();
-        let spans: Vec<&Span> = spans.filter(|it| is_visible(it.from_us, it.to_us)).collect();
+        let spans: Vec<&Span> = spans.filter(|span| is_visible(span.from_us, span.to_us)).collect();
         let (terms, troubles): (Vec<&Span>, Vec<&Span>) =
-            spans.into_iter().partition(|it| matches!(it.what, SpanKind::Leads(_)));
-        marks.sort_by_key(|it| it.look);
+            spans.into_iter().partition(|span| matches!(span.what, SpanKind::Leads(_)));
+        events.sort_by_key(|it| it.style);
         troubles.iter().for_each(|it| self.draw_fault(it));
         terms.iter().for_each(|it| self.draw_term(it));
         let calls = picture.messages.iter();
-        let calls = calls.filter(|it| part.calls.contains(&it.call) && is_visible(it.sent_us, it.heard_us));
+        let calls =
+            calls.filter(|message| part.calls.contains(&message.call) && is_visible(message.sent_us, message.heard_us));
         calls.for_each(|it| self.draw_message(it));
-        marks.iter().for_each(|it| self.draw_mark(it));
-        // The marks are sorted by rising importance. Go backwards, so that the most important label gets its place
+        events.iter().for_each(|it| self.draw_event(it));
+        // The events are sorted by rising importance. Go backwards, so that the most important label gets its place
         // first.
-        marks.iter().rev().for_each(|it| self.write_label(it));
-        terms.iter().for_each(|it| self.write_span_text(it, "in-term"));
-        troubles.iter().for_each(|it| self.write_span_text(it, "fault-word"));
+        events.iter().rev().for_each(|it| self.write_label(it));
+        terms.iter().for_each(|span| self.write_span_text(span, "in-term"));
+        troubles.iter().for_each(|span| self.write_span_text(span, "fault-word"));
         self.add_element(format_args!("</svg>"));
     }
 
@@ -112,7 +120,7 @@ impl Drawing<'_> {
                     WIDTH - 2.0
                 ));
             }
-            let (x, y) = (MARGIN + 4.0, y + MARK_Y + 4.0);
+            let (x, y) = (MARGIN + 4.0, y + EVENT_Y + 4.0);
             let name = Escaped(&self.picture.lanes[lane]);
             self.add_element(format_args!(r#"<text class="name" x="{x}" y="{y}">{name}</text>"#));
         }
@@ -129,20 +137,20 @@ impl Drawing<'_> {
             let (x, bottom) = (self.x_at(at_us), height - MARGIN);
             self.add_element(format_args!(r#"<path class="axis" d="M{x:.1} {}V{bottom}"/>"#, AXIS_HEIGHT - 5.0));
             let seconds = format!("{} s", at_us as f64 / 1e6);
-            self.write_text(&seconds, "soft", (x + 3.0, WIDTH), AXIS_HEIGHT - 9.0);
+            self.write_text(&seconds, "soft", x + 3.0, WIDTH, AXIS_HEIGHT - 9.0);
         }
     }
 
     /// Draws the end of a failed run through all lanes, with the reason beside it if there is room.
-    fn draw_failure(&mut self, mark: &Mark) {
-        let (x, height) = (self.x_at(mark.at_us), LANE_HEIGHT * self.lanes.len() as f64);
+    fn draw_failure(&mut self, event: &PointEvent) {
+        let (x, height) = (self.x_at(event.at_us), LANE_HEIGHT * self.lanes.len() as f64);
         self.add_element(format_args!(r#"<path class="failure" d="M{x:.1} {AXIS_HEIGHT}v{height}"/>"#));
-        let left = x - width(&mark.label);
-        self.write_text(&mark.label, "failure-word", (left, WIDTH), AXIS_HEIGHT - 9.0);
+        let left = x - width(&event.label);
+        self.write_text(&event.label, "failure-word", left, WIDTH, AXIS_HEIGHT - 9.0);
     }
 
     fn draw_fault(&mut self, span: &Span) {
-        let Some((top, left, right)) = self.span_area(span) else {
+        let Some(SpanArea { top, left, right }) = self.span_area(span) else {
             return;
         };
         let is_down = span.what == SpanKind::Trouble(Trouble::Down);
@@ -153,10 +161,10 @@ impl Drawing<'_> {
     }
 
     fn draw_term(&mut self, span: &Span) {
-        let (Some((top, left, right)), SpanKind::Leads(term)) = (self.span_area(span), span.what) else {
+        let (Some(SpanArea { top, left, right }), SpanKind::Leads(term)) = (self.span_area(span), span.what) else {
             return;
         };
-        let (y, width, tint) = (top + MARK_Y - 7.0, right - left, term % 4);
+        let (y, width, tint) = (top + EVENT_Y - 7.0, right - left, term % 4);
         self.add_element(format_args!(
             r#"<rect class="term t{tint}" x="{left:.1}" y="{y}" width="{width:.1}" height="14" rx="3"/>"#
         ));
@@ -164,15 +172,15 @@ impl Drawing<'_> {
 
     /// Writes the text of a span, or its short form, if it fits into the span.
     fn write_span_text(&mut self, span: &Span, class: &str) {
-        let Some((top, left, right)) = self.span_area(span) else {
+        let Some(SpanArea { top, left, right }) = self.span_area(span) else {
             return;
         };
         let (y, short) = match span.what {
-            SpanKind::Leads(term) => (top + MARK_Y + 4.0, term.to_string()),
+            SpanKind::Leads(term) => (top + EVENT_Y + 4.0, term.to_string()),
             SpanKind::Trouble(_) => (top + FAULT_TEXT_Y, span.what.word().to_owned()),
         };
-        if !self.write_text(&span.text, class, (left + 5.0, right), y) {
-            self.write_text(&short, class, (left + 5.0, right), y);
+        if !self.write_text(&span.text, class, left + 5.0, right, y) {
+            self.write_text(&short, class, left + 5.0, right, y);
         }
     }
 
@@ -181,48 +189,48 @@ impl Drawing<'_> {
             return;
         };
         let (x1, x2) = (self.x_at(message.sent_us), self.x_at(message.heard_us));
-        let (y1, y2) = (from + MARK_Y, to + MARK_Y);
+        let (y1, y2) = (from + EVENT_Y, to + EVENT_Y);
         self.add_element(format_args!(r#"<path class="message" d="M{x1:.1} {y1}L{x2:.1} {y2}"/>"#));
     }
 
-    fn draw_mark(&mut self, mark: &Mark) {
-        let Some(top) = self.lane_top(mark.lane) else {
+    fn draw_event(&mut self, event: &PointEvent) {
+        let Some(top) = self.lane_top(event.lane) else {
             return;
         };
-        let (x, y, class) = (self.x_at(mark.at_us), top + MARK_Y, mark.look.word());
-        let shape = match mark.look {
-            Look::Note => circle(x, y, 2.0),
-            Look::Vote => circle(x, y, 3.5),
-            Look::Marker => circle(x, y, 5.0),
-            Look::Fault => format!("M{:.1} {}h10l-5 9z", x - 5.0, y - 4.0),
-            Look::Latch => format!("M{x:.1} {}l7 7l-7 7l-7 -7z", y - 7.0),
-            Look::Leaf => format!("M{x:.1} {}v5", top + LANE_HEIGHT - 6.0),
-            Look::Life => format!("M{x:.1} {}v{}", top + 2.0, LANE_HEIGHT - 4.0),
-            Look::Failure => return,
+        let (x, y, class) = (self.x_at(event.at_us), top + EVENT_Y, event.style.word());
+        let shape = match event.style {
+            EventStyle::Note => circle(x, y, 2.0),
+            EventStyle::Vote => circle(x, y, 3.5),
+            EventStyle::Marker => circle(x, y, 5.0),
+            EventStyle::Fault => format!("M{:.1} {}h10l-5 9z", x - 5.0, y - 4.0),
+            EventStyle::Latch => format!("M{x:.1} {}l7 7l-7 7l-7 -7z", y - 7.0),
+            EventStyle::Leaf => format!("M{x:.1} {}v5", top + LANE_HEIGHT - 6.0),
+            EventStyle::Life => format!("M{x:.1} {}v{}", top + 2.0, LANE_HEIGHT - 4.0),
+            EventStyle::Failure => return,
         };
         self.add_element(format_args!(r#"<path class="{class}" d="{shape}"/>"#));
-        if !matches!(mark.look, Look::Leaf | Look::Life | Look::Note) {
+        if !matches!(event.style, EventStyle::Leaf | EventStyle::Life | EventStyle::Note) {
             self.used_space.push((y + 4.0, x - 5.0, x + 5.0));
         }
     }
 
-    /// Writes the label of a mark beside it, if the place is free.
-    fn write_label(&mut self, mark: &Mark) {
-        let Some(top) = self.lane_top(mark.lane) else {
+    /// Writes the label of an event beside it, if the place is free.
+    fn write_label(&mut self, event: &PointEvent) {
+        let Some(top) = self.lane_top(event.lane) else {
             return;
         };
-        let x = self.x_at(mark.at_us);
-        let (x, y) = match mark.look {
-            Look::Latch => (x - 6.0, top + FAULT_TEXT_Y),
-            Look::Leaf | Look::Marker => (x - 3.0, top + LANE_HEIGHT - 9.0),
-            _ => (x + 10.0, top + MARK_Y + 4.0),
+        let x = self.x_at(event.at_us);
+        let (x, y) = match event.style {
+            EventStyle::Latch => (x - 6.0, top + FAULT_TEXT_Y),
+            EventStyle::Leaf | EventStyle::Marker => (x - 3.0, top + LANE_HEIGHT - 9.0),
+            _ => (x + 10.0, top + EVENT_Y + 4.0),
         };
-        let class = format!("{}-word", mark.look.word());
-        self.write_text(&mark.label, &class, (x, x + width(&mark.label)), y);
+        let class = format!("{}-word", event.style.word());
+        self.write_text(&event.label, &class, x, x + width(&event.label), y);
     }
 
     /// Writes a text at height `y`, at the first free place between `left` and `right`. Returns whether it has fitted.
-    fn write_text(&mut self, text: &str, class: &str, (left, right): (f64, f64), y: f64) -> bool {
+    fn write_text(&mut self, text: &str, class: &str, left: f64, right: f64, y: f64) -> bool {
         // Go through the occupied places at this height from left to right, and move the text past each that it
         // touches.
         let mut occupied: Vec<_> = self.used_space.iter().filter(|it| it.0 == y).collect();
@@ -242,11 +250,11 @@ impl Drawing<'_> {
         fits
     }
 
-    /// Top, left and right of a span, if its lane is shown.
-    fn span_area(&self, span: &Span) -> Option<(f64, f64, f64)> {
+    /// `None` if the span's lane is not shown.
+    fn span_area(&self, span: &Span) -> Option<SpanArea> {
         let left = self.x_at(span.from_us.max(self.part.from_us));
         let right = self.x_at(span.to_us.min(self.part.to_us));
-        Some((self.lane_top(span.lane)?, left, right.max(left + 1.5)))
+        Some(SpanArea { top: self.lane_top(span.lane)?, left, right: right.max(left + 1.5) })
     }
 
     fn lane_top(&self, lane: usize) -> Option<f64> {

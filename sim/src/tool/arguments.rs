@@ -9,7 +9,7 @@ use redlatch_base::file::{Access, replace_file};
 
 use crate::planted::{self, Planted};
 use crate::scenarios::{self, Options, Scenario};
-use crate::script::{NODES, ROUNDS, STORIES, Script};
+use crate::script::{NODES, ROUNDS, SCRIPTED_SCENARIOS, Script};
 use crate::seed::Seed;
 
 /// Runs redlatch in a simulated world, on one seed or on many.
@@ -130,13 +130,13 @@ impl RunRequest {
     pub(super) fn from_arguments(arguments: &Arguments) -> Result<RunRequest, String> {
         let request = match &arguments.replay {
             Some(path) => RunRequest::replay_request(arguments, path)?,
-            None => RunRequest::draw_request(arguments),
+            None => RunRequest::generate_request(arguments),
         };
         let needs_script = arguments.record.is_some() || arguments.until.is_some() || arguments.minimize;
         if request.script.is_none() && needs_script {
-            let stories = one_of(STORIES.iter().map(|it| it.name));
+            let scripted = one_of(SCRIPTED_SCENARIOS.iter().map(|it| it.name));
             return Err(format!(
-                "--record, --until and --minimize need a scenario with a script, and {} has none: {stories}",
+                "--record, --until and --minimize need a scenario with a script, and {} has none: {scripted}",
                 request.scenario.name
             ));
         }
@@ -147,7 +147,7 @@ impl RunRequest {
         Ok(request)
     }
 
-    fn draw_request(arguments: &Arguments) -> RunRequest {
+    fn generate_request(arguments: &Arguments) -> RunRequest {
         let seed = Seed(arguments.seed.unwrap_or_default());
         let scenario = arguments.scenario;
         let nodes = arguments.nodes.unwrap_or(scenario.nodes);
@@ -155,7 +155,7 @@ impl RunRequest {
         RunRequest {
             seed,
             scenario,
-            script: Script::draw(scenario.name, seed, nodes, rounds),
+            script: Script::generate(scenario.name, seed, nodes, rounds),
             repeat_command: arguments.repeat_command(seed.0),
         }
     }
@@ -171,7 +171,7 @@ impl RunRequest {
         let conditions = arguments.conditions().join(" ");
         Ok(RunRequest {
             seed: script.seed,
-            scenario: scenario(script.story)?,
+            scenario: scenario(script.scenario)?,
             script: Some(script),
             repeat_command: format!("redlatch-sim --replay {path_text} {conditions}"),
         })

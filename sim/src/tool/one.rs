@@ -30,9 +30,11 @@ pub(super) fn run(arguments: &Arguments, request: RunRequest) -> ExitCode {
 }
 
 fn print_report(report: &Report, repeat_command: &str) -> ExitCode {
-    let Report { verdict, span, steps, operations, trace } = report;
+    let Report { verdict, span, invariant_checks, operations, trace } = report;
     let (span, lines, digest) = (span.as_secs_f64(), trace.len(), trace.digest());
-    println!("{span:.1} simulated seconds, {steps} invariant checks, trace of {lines} lines, digest {digest}");
+    println!(
+        "{span:.1} simulated seconds, {invariant_checks} invariant checks, trace of {lines} lines, digest {digest}"
+    );
     match verdict {
         Ok(counts) => {
             println!("passed: {counts}");
@@ -45,7 +47,7 @@ fn print_report(report: &Report, repeat_command: &str) -> ExitCode {
         }
         Err(failure) => {
             println!("{}", trace.tail(TAIL_LINES));
-            println!("FAILED at check {steps}, operation {operations}: {failure}");
+            println!("FAILED at check {invariant_checks}, operation {operations}: {failure}");
             println!("{CAUSE}{}", failure.cause());
             println!("repeat: {repeat_command}");
             ExitCode::FAILURE

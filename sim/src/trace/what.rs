@@ -226,10 +226,19 @@ mod tests {
 
     #[test]
     fn reads_lasting_faults_from_their_text() {
-        let nodes =
-            [Fault::ResumeAll, Fault::Heal, Fault::SlowDisk(1, 80), Fault::Clock(1, -15, 100), Fault::SlowNetwork(60)];
-        let parties =
-            [PartyFault::ResumeAll, PartyFault::Heal, PartyFault::Clock("va", 9, 80), PartyFault::SlowDisk("va", 30)];
+        let nodes = [
+            Fault::ResumeAll,
+            Fault::Heal,
+            Fault::SlowDisk { node: 1, ms: 80 },
+            Fault::Clock { node: 1, ahead_ms: -15, percent: 100 },
+            Fault::SlowNetwork(60),
+        ];
+        let parties = [
+            PartyFault::ResumeAll,
+            PartyFault::Heal,
+            PartyFault::Clock { who: "va", ahead_ms: 9, percent: 80 },
+            PartyFault::SlowDisk { who: "va", ms: 30 },
+        ];
         let nodes = nodes.iter().map(ToString::to_string);
         for text in nodes.chain(parties.iter().map(ToString::to_string)) {
             assert!(!matches!(What::read(&text), What::Note(_)), "{text}");

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
-use redlatch_journal::authority::{StopAttempt, Latch, LatchState};
+use redlatch_journal::authority::{Latch, LatchState, StopAttempt};
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
 
@@ -33,7 +33,7 @@ async fn run(load: Workload) {
     let mut rng = load.rng("actuator");
     loop {
         sleep(Duration::from_millis(rng.between(1, 400))).await;
-        let organism = &load.stage.organism;
+        let organism = &load.context.organism;
         if let Some(command) = load.read_state(|state| next_command(organism, state, &mut rng)) {
             load.propose_until_answered(command).await;
         }

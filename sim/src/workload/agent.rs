@@ -1,7 +1,7 @@
 //! Simulated agents. They freeze and withdraw intents, and ask the nodes for statuses and receipts.
 //!
-//! They record every answer in the run's history. An accepted command is a *promise*: the invariants later check that
-//! the journal contains it. They also check that a refused command has had no effect. `key` is a command's event id.
+//! They record every answer. The invariants later check that the journal contains each accepted command, and that a
+//! refused command has had no effect.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use crate::seed::Rng;
 use crate::trace::Who;
 
 const READ_DEADLINE: Duration = Duration::from_secs(3);
-/// Pause before a receipt is verified again. A new roster can sign receipts before its own chain is complete.
+/// Pause before a receipt is verified again. A new roster can sign receipts before its own receipt is complete.
 const VERIFY_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs one agent. It mostly freezes intents, often asks for a status, and sometimes withdraws or asks for a receipt.
@@ -63,7 +63,7 @@ impl Workload {
         intent: Option<IntentDigest>,
         nonce: Digest,
     ) -> Option<(u64, ScopeState)> {
-        let asked_us = self.stage.now_us();
+        let asked_us = self.context.now_us();
         let answer = match node {
             Some(node) => nodes.status(&node_name(node), nonce, intent, READ_DEADLINE).await,
             None => nodes.fetch_any_status(nonce, READ_DEADLINE).await,
@@ -72,19 +72,19 @@ impl Workload {
             Ok(status) => {
                 let status = status.record();
                 let (node, scope) = (status.node_id.0, status.scope);
-                self.stage.note(Who::Node(node), format_args!("answers {scope} about {}", short(intent)));
+                self.context.note(Who::Node(node), format_args!("answers {scope} about {}", short(intent)));
                 let intent = status.intent_digest;
-                let mut history = self.stage.history();
+                let mut observed = self.context.observed();
                 let seen = StatusSeen {
                     node,
                     asked_us,
                     intent,
                     scope,
                     size: status.tree_size,
-                    reds: history.promises.reds.len(),
+                    reds: observed.promises.reds.len(),
                 };
-                history.statuses.push(seen);
-                drop(history);
+                observed.statuses.push(seen);
+                drop(observed);
                 self.count(if scope == ScopeState::Free { "status free" } else { "status stopped" });
                 Some((status.state_time, scope))
             }
@@ -100,19 +100,19 @@ impl Workload {
     pub async fn freeze(&self, nodes: &Nodes, agent: u64, rng: &mut Rng) -> Option<IntentDigest> {
         let (now, _) = self.ask_status(nodes, None, None, rng.digest()).await?;
         let key = EventId(rng.digest());
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let mut proposal = organism.proposal(agent, now, key);
         self.expect_block_versions(&mut proposal);
         if let Some(grant) = self.grant(agent) {
             proposal.applicable_grant_id = grant;
         }
-        if self.stage.refs.are_on_a_forge() {
+        if self.context.refs.are_on_a_forge() {
             proposal.rollback = RollbackPlan::Revert;
         }
         let command = organism.propose(agent, now, key, &proposal);
         // Sometimes the client also waits for a receipt.
         let receipt_wait = if rng.percent(15) { Duration::from_secs(2) } else { Duration::ZERO };
-        let retry = draw_retry(agent, key, rng);
+        let retry = choose_retry(agent, key, rng);
         let answer = nodes.submit(&command.to_canonical(), &retry, SUBMIT_DEADLINE, receipt_wait).await;
         let promised = |accepted| match accepted {
             Acceptance::Frozen(intent) => Some(Promised::Frozen(key, intent)),
@@ -133,7 +133,7 @@ impl Workload {
     pub async fn freeze_twice(&self, nodes: &Nodes, agent: u64, rng: &mut Rng) -> Option<()> {
         let (now, _) = self.ask_status(nodes, None, None, rng.digest()).await?;
         let key = EventId(rng.digest());
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let proposal = organism.proposal(agent, now, key);
         let command = organism.propose(agent, now, key, &proposal).to_canonical();
         let submit = || nodes.submit(&command, &Retry::Never, SUBMIT_DEADLINE, Duration::ZERO);
@@ -155,7 +155,8 @@ impl Workload {
             let governance = state.governance.as_ref()?;
             let mode = governance.epoch.active_mode;
             let mut grants = governance.grants.iter();
-            let agents_grant = grants.find(|(_, it)| it.grant.subject_id.as_str() == name && it.grant.mode == mode);
+            let agents_grant =
+                grants.find(|(_, held)| held.grant.subject_id.as_str() == name && held.grant.mode == mode);
             Some(agents_grant.map(|(id, _)| *id))
         })
     }
@@ -170,8 +171,8 @@ impl Workload {
             return;
         };
         let key = EventId(rng.digest());
-        let command = self.stage.organism.withdraw(agent, now, key, intent);
-        let retry = draw_retry(agent, key, rng);
+        let command = self.context.organism.withdraw(agent, now, key, intent);
+        let retry = choose_retry(agent, key, rng);
         let bytes = command.to_canonical();
         let answer = nodes.submit(&bytes, &retry, SUBMIT_DEADLINE, Duration::ZERO).await;
         let promised = |accepted| match accepted {
@@ -183,8 +184,8 @@ impl Workload {
 
     async fn ask_receipt(&self, nodes: &Nodes, rng: &mut Rng) {
         let positions: Vec<u64> = {
-            let history = self.stage.history();
-            history.promises.acknowledged.iter().filter_map(|it| it.position).collect()
+            let observed = self.context.observed();
+            observed.promises.acknowledged.iter().filter_map(|it| it.position).collect()
         };
         let Some(position) = rng.one_of(&positions) else {
             return;
@@ -202,7 +203,7 @@ impl Workload {
             let mut verified = load.verify(&text);
             // The nodes of a new roster may have signed it before the change of the roster has all of its
             // signatures.
-            while verified.is_err() && load.is_chain_behind() {
+            while verified.is_err() && load.are_roster_receipts_behind() {
                 sleep(VERIFY_RETRY_PAUSE).await;
                 verified = load.verify(&text);
             }
@@ -212,13 +213,15 @@ impl Workload {
 
     fn record_receipt(&self, verified: Result<(Digest, VerifiedReceipt), String>) {
         let seen = match verified {
-            Ok((leaf, it)) => ReceiptSeen { position: it.index, leaf, size: it.size, root: it.root, verified: Ok(()) },
+            Ok((leaf, proof)) => {
+                ReceiptSeen { position: proof.index, leaf, size: proof.size, root: proof.root, verified: Ok(()) }
+            }
             Err(why) => {
                 ReceiptSeen { position: 0, leaf: Digest::ZERO, size: 0, root: Digest::ZERO, verified: Err(why) }
             }
         };
         self.count("receipts");
-        self.stage.history().receipts.push(seen);
+        self.context.observed().receipts.push(seen);
     }
 
     /// Records the answer to an agent's command: accepted, without effect, or unknown. If the command was accepted,
@@ -230,42 +233,42 @@ impl Workload {
         answer: Result<SubmitOutcome, CallError>,
         promised: impl FnOnce(Acceptance) -> Option<Promised>,
     ) -> Option<Promised> {
-        let at_us = self.stage.now_us();
+        let at_us = self.context.now_us();
         let who = Who::Client(agent);
-        let mut history = self.stage.history();
+        let mut observed = self.context.observed();
         match answer {
             Ok(SubmitOutcome { reply: Reply::Accepted(accepted), leaves, receipt, .. }) => {
                 let position = (!leaves.is_empty()).then_some(leaves.start);
                 self.count(counter_name(&accepted));
-                self.stage.note(who, format_args!("{} at {position:?}", counter_name(&accepted)));
+                self.context.note(who, format_args!("{} at {position:?}", counter_name(&accepted)));
                 let promise = promised(accepted);
                 if let Some(promise) = &promise {
-                    history.promises.acknowledge(at_us, promise.clone(), position);
+                    observed.promises.acknowledge(at_us, promise.clone(), position);
                 }
-                drop(history);
+                drop(observed);
                 if let Some(receipt) = receipt {
                     self.verify_and_record(&receipt);
                 }
                 promise
             }
             Ok(SubmitOutcome { reply: Reply::Refused(refusal), .. }) => {
-                self.stage.note(who, format_args!("refused: {refusal}"));
+                self.context.note(who, format_args!("refused: {refusal}"));
                 self.count("refused");
-                history.promises.nothing_happened(key);
+                observed.promises.nothing_happened(key);
                 None
             }
             Err(error) => {
-                drop(history);
+                drop(observed);
                 self.report_misbehaviour(&error);
-                let mut history = self.stage.history();
+                let mut observed = self.context.observed();
                 if nothing_happened(&error) {
-                    self.stage.note(who, "nothing happened");
+                    self.context.note(who, "nothing happened");
                     self.count("nothing happened");
-                    history.promises.nothing_happened(key);
+                    observed.promises.nothing_happened(key);
                 } else {
-                    self.stage.note(who, "outcome unknown");
+                    self.context.note(who, "outcome unknown");
                     self.count("outcome unknown");
-                    history.promises.mark_unknown(key);
+                    observed.promises.mark_unknown(key);
                 }
                 None
             }
@@ -280,7 +283,7 @@ fn nothing_happened(error: &CallError) -> bool {
 }
 
 /// Chooses at random how the client retries a command after a lost answer, among all ways that the product offers.
-fn draw_retry(agent: u64, key: EventId, rng: &mut Rng) -> Retry {
+fn choose_retry(agent: u64, key: EventId, rng: &mut Rng) -> Retry {
     let subject = agent_name(agent).parse().ok();
     match (rng.below(4), subject) {
         (0, _) => Retry::Never,

@@ -1,8 +1,7 @@
-//! The *attesters* of the scenario `evidence`: runners that measure an agent's track record and run a release's gates,
-//! and a reviewer of the release. They use the product's job loop and its *ledger*, which counts cases from the
-//! journal's leaves. Only the programs are simulated.
+//! The runners and the reviewer of the scenario `evidence`. The runners measure an agent's track record and run a
+//! release's tests. They use the product's job loop and its `CaseLedger`. Only the programs are simulated.
 //!
-//! Before each correct receipt for a gate, a runner sends two wrong receipts that the journal must refuse. The first
+//! Before each correct receipt for a test, a runner sends two wrong receipts that the journal must refuse. The first
 //! names another candidate, and the second names other files.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,11 +10,11 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join};
 use redlatch_base::Role;
 use redlatch_base::world::{JoinHandle, sleep, spawn, timeout};
-use redlatch_journal::evidence::{EvidenceJob, CaseLedger};
+use redlatch_journal::evidence::{CaseLedger, EvidenceJob};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_runner::pull::{Pull, Worker};
+use redlatch_runner::job_loop::{Pull, Worker};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::*;
@@ -34,7 +33,7 @@ use crate::world::leader_of;
 const JOB_TIME: Duration = Duration::from_secs(1);
 
 /// One process of a runner or reviewer.
-pub(super) struct Attester {
+pub(super) struct EvidenceWorker {
     load: Workload,
     name: String,
     kind: ActorKind,
@@ -42,7 +41,7 @@ pub(super) struct Attester {
     ledger: Mutex<CaseLedger>,
 }
 
-impl Worker for Attester {
+impl Worker for EvidenceWorker {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
         Box::pin(async { self.nodes.clone() })
     }
@@ -71,19 +70,19 @@ impl Worker for Attester {
     }
 }
 
-impl Attester {
+impl EvidenceWorker {
     /// Starts the process of a runner, or of a reviewer if `kind` is `Agent`. Aborting the task kills the process.
     pub(super) fn start(load: &Workload, name: &str, kind: ActorKind, rng: &mut Rng) -> JoinHandle<()> {
-        let attester = Arc::new(Attester {
+        let worker = Arc::new(EvidenceWorker {
             load: load.clone(),
             name: name.to_owned(),
             kind,
             nodes: load.nodes(role(kind), name, None),
             ledger: Mutex::default(),
         });
-        let pull = Pull::new(attester.clone(), 1, rng.digest(), &Diagnostics::default());
+        let pull = Pull::new(worker.clone(), 1, rng.digest(), &Diagnostics::default());
         spawn(async move {
-            join(pull.run(), attester.report_errors()).await;
+            join(pull.run(), worker.report_errors()).await;
         })
     }
 
@@ -107,7 +106,11 @@ impl Attester {
                 vec![act(Digest::ZERO, &files), act(digest, &files[1..]), act(digest, &files)]
             }
             EvidenceJob::Review(mission) => {
-                vec![EvidenceAct::Review { mission, manifest_digest: digest, review: review_with(ReviewVerdict::Approve) }]
+                vec![EvidenceAct::Review {
+                    mission,
+                    manifest_digest: digest,
+                    review: review_with(ReviewVerdict::Approve),
+                }]
             }
             EvidenceJob::Seal(_) | EvidenceJob::Reveal(_) | EvidenceJob::Build { .. } => Vec::new(),
         }
@@ -116,7 +119,7 @@ impl Attester {
     /// Adds the leader's new leaves to the ledger, and returns the ledger.
     fn caught_up(&self) -> MutexGuard<'_, CaseLedger> {
         let mut ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, raft)) = leader_of(self.load.seats.iter()) {
+        if let Some((_, raft)) = leader_of(self.load.machines.iter()) {
             let (first, size) = (ledger.size(), raft.applied_position().size);
             for leaf in raft.leaves(first.min(size), size).unwrap_or_default() {
                 ledger.take(&leaf).expect("a leaf is an event");
@@ -125,10 +128,10 @@ impl Attester {
         ledger
     }
 
-    /// Reports an agent's errors to the sentinel, if this attester is a runner. The runner keeps repeating its last
+    /// Reports an agent's errors to the sentinel, if this process is a runner. The runner keeps repeating its last
     /// reading, like a message that the network has delayed. The repeats must not cause a second stop.
     async fn report_errors(&self) {
-        let mut sentinel = sentinel_client(&self.load.stage, role(self.kind), &self.name);
+        let mut sentinel = sentinel_client(&self.load.context, role(self.kind), &self.name);
         let mut last = None;
         while self.kind == ActorKind::Runner && self.load.is_running() {
             sleep(JOB_TIME).await;
@@ -168,7 +171,7 @@ impl Workload {
     ) -> Result<(), Refusal> {
         let payload = act.to_canonical();
         let command = |now, key| {
-            let signed = self.stage.organism.originate_as(name, kind, now, key, &payload);
+            let signed = self.context.organism.originate_as(name, kind, now, key, &payload);
             RawCommand::Evidence { envelope: signed, payload: Bytes(payload.clone()) }
         };
         self.submit_by(role(kind), name, command, rng).await.map(drop)

@@ -1,8 +1,6 @@
 //! The workload of the scenario `brain`: the real runtime of the brain's service over simulated disks, and its callers.
 //!
-//! The service keeps several *brains*, each with records and a snapshot. An *ingest* builds the next snapshot, and
-//! the *generation* numbers the snapshots. Here a snapshot has no content, a checkpoint stores only its generation, and
-//! a record is just a number.
+//! Here a snapshot has no content, a checkpoint stores only the snapshot's generation, and a record is just a number.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,7 +52,7 @@ impl Backend for BrainHost {
 
     fn load(&self, name: &str) -> Result<Option<((), u64)>, String> {
         let keys = |disk: &SimDisk| -> Result<BTreeSet<u64>, String> {
-            let rows = disk.open().and_then(|it| it.range(table(name), &[], None, usize::MAX));
+            let rows = disk.open().and_then(|store| store.range(table(name), &[], None, usize::MAX));
             Ok(rows.map_err(|it| it.to_string())?.iter().map(|it| number(&it.0)).collect())
         };
         let (records, saved) = (keys(&self.records)?, keys(&self.checkpoints)?.pop_last());
@@ -70,7 +68,7 @@ impl Backend for BrainHost {
     }
 
     fn checkpoint(&self, name: &str, (): &(), generation: u64) -> Result<(), String> {
-        let saved = self.checkpoints.open().and_then(|it| it.put(table(name), &generation.to_be_bytes(), &[]));
+        let saved = self.checkpoints.open().and_then(|store| store.put(table(name), &generation.to_be_bytes(), &[]));
         self.load.count(if saved.is_ok() { "checkpoints" } else { "failed checkpoints" });
         saved.map_err(|it| it.to_string())
     }
@@ -84,12 +82,12 @@ impl BrainHost {
 
     fn record(&self, what: &'static str, event: BrainEvent) {
         self.load.count(what);
-        self.load.stage.history().brain.push(event);
+        self.load.context.observed().brain.push(event);
     }
 
     /// Runs one process of the service, with its callers.
     pub async fn run(self, process: u64) {
-        self.load.stage.note(Who::World, "the brain starts");
+        self.load.context.note(Who::World, "the brain starts");
         self.record("brain processes", BrainEvent::Started);
         let runtime = Runtime::new(self.clone(), LIMITS, &Diagnostics::default());
         runtime.serve(BRAINS.map(|it| (it.to_owned(), ())).into());
@@ -137,7 +135,7 @@ async fn cancel_jobs(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
             runtime.cancel(name, job, "ann").ignore("the invariants judge the result");
         }
         sleep(Duration::from_millis(rng.between(1_000, 3_000))).await;
-        for ticket in runtime.status(name).tickets.iter().filter(|it| it.verdict == Some(Verdict::Cancelled)) {
+        for ticket in runtime.status(name).tickets.iter().filter(|ticket| ticket.verdict == Some(Verdict::Cancelled)) {
             host.record("cancelled jobs seen", BrainEvent::Cancelled { job: ticket.id, caller: ticket.caller.clone() });
         }
     }

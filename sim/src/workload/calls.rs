@@ -34,12 +34,13 @@ impl Workload {
             Vec::new(),
         );
         let rule = RepeatRule::Once { within_seconds: ONCE_WITHIN_SECONDS, identified_by: Vec::new() };
-        let payload = CallPayload::new(resource, Bytes::default(), GuardedCall { is_again, ..call.with_repeat_rule(&rule) });
-        let change = move |it: &mut ActionProposal| {
-            it.payload = ActionPayload::Call(Box::new(payload.clone()));
-            it.rollback = RollbackPlan::FreezeRef;
-            it.applicable_grant_id = None;
-            it.evidence.clear();
+        let payload =
+            CallPayload::new(resource, Bytes::default(), GuardedCall { is_again, ..call.with_repeat_rule(&rule) });
+        let change = move |proposal: &mut ActionProposal| {
+            proposal.payload = ActionPayload::Call(Box::new(payload.clone()));
+            proposal.rollback = RollbackPlan::FreezeRef;
+            proposal.applicable_grant_id = None;
+            proposal.evidence.clear();
         };
         self.freeze_changed(agent, change, &mut rng).await
     }

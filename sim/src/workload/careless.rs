@@ -1,10 +1,9 @@
-//! The *careless* parties of the drill in `drill.rs`: agents, persons, a runner, the coordinator and executors that
-//! never check for a stop, like agents that use the library without its checks. Each party sends whatever its work
-//! needs next, so only the journal can refuse stopped work.
+//! The parties of the scenario `all_workloads`: agents, persons, a runner, the coordinator and executors that never
+//! check for a stop, like agents that use the library without its checks. Each party sends whatever its work needs
+//! next, so only the journal can refuse stopped work.
 //!
-//! A *move* is the next command of one party, with a name for its kind, such as `land commit`. The drill uses that name
-//! to aim its REDs. Each move is derived from the present state, and its signatures are real. This file only builds
-//! moves, and sends nothing. A function that builds a move returns `None` if the party has nothing to do.
+//! Each command is derived from the present state, and its signatures are real. This file only builds commands, and
+//! `drill.rs` sends them. A function that builds a command returns `None` if the party has nothing to do.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, Governance, IntentStage, TrackedIntent, TransactionStage};
@@ -23,7 +22,7 @@ use crate::goals::members::{admission, client};
 use crate::goals::terms::{amend_constitution, find_grant};
 use crate::goals::{Goal, NextStep};
 use crate::human_decisions::{Basis, LANDS};
-use crate::mission_acts::{self, ObservedMissionAct};
+use crate::mission_acts::{self, NextMissionCommand};
 use crate::organism::{GATE, Organism, PERSONS, REPOSITORY, agent_name, parse_name};
 use crate::policies::{RUNNER, passed_receipt};
 use crate::seed::Rng;
@@ -41,11 +40,11 @@ const CALLER: &str = "agent-6";
 /// The person who approves intents. A random person approves resets instead, and another person answers about missions.
 const APPROVER: &str = PERSONS[1];
 
-/// The name of a kind of move, and the command.
-pub(super) type Move = (String, RawCommand);
+/// A command with the name of its kind, such as `land commit`. The plans in `drill.rs` refer to these names.
+pub(super) type NamedCommand = (String, RawCommand);
 
-/// All careless parties, looking at one state of the journal.
-pub(super) struct Careless<'a> {
+/// All these parties, looking at one state of the journal.
+pub(super) struct StopIgnoringParties<'a> {
     pub(super) organism: &'a Organism,
     pub(super) state: &'a Authority,
     pub(super) governance: &'a Governance,
@@ -53,18 +52,18 @@ pub(super) struct Careless<'a> {
 }
 
 /// The branch with this name, among the branches that need the check. Releases come from `main`. The branch `topic` is
-/// protected at some times, and *free* (unprotected) at others.
+/// protected at some times, and unprotected at others.
 fn branch(name: &str) -> GitRef {
     GitRef { repository: parse_name(REPOSITORY), reference: Text::lossy(&format!("{CHECKED}{name}")) }
 }
 
-fn named(kind: &str, command: RawCommand) -> Option<Move> {
+fn named(kind: &str, command: RawCommand) -> Option<NamedCommand> {
     Some((kind.to_owned(), command))
 }
 
-impl<'a> Careless<'a> {
-    /// The move of a random party. `None` if that party has nothing to do.
-    pub(super) fn any_move(&mut self) -> Option<Move> {
+impl<'a> StopIgnoringParties<'a> {
+    /// The command of a random party. `None` if that party has nothing to do.
+    pub(super) fn any_command(&mut self) -> Option<NamedCommand> {
         match self.rng.below(100) {
             0..45 => self.advance_intent(|_| true),
             45..80 => self.work_on_mission(),
@@ -100,13 +99,13 @@ impl<'a> Careless<'a> {
         (!has_check).then(|| self.toggle_protection())
     }
 
-    /// The operator proposes to protect or free `topic`.
-    pub(super) fn propose_protection(&mut self) -> Option<Move> {
+    /// The operator proposes to protect or unprotect `topic`.
+    pub(super) fn propose_protection(&mut self) -> Option<NamedCommand> {
         self.propose_change(self.toggle_protection())
     }
 
     /// The operator proposes to admit an agent.
-    pub(super) fn propose_admission(&mut self) -> Option<Move> {
+    pub(super) fn propose_admission(&mut self) -> Option<NamedCommand> {
         let mut subject = client(self.organism, self.governance.subjects.len() as u64, 1);
         let (name, keys) = (subject.subject_id.as_str(), [subject.public_key]);
         subject.admission = Some(Box::new(admission(self.organism, "agent", name, &keys)));
@@ -115,9 +114,9 @@ impl<'a> Careless<'a> {
     }
 
     /// The operator proposes the reset, once every stop is complete.
-    pub(super) fn reset(&mut self) -> Option<Move> {
+    pub(super) fn reset(&mut self) -> Option<NamedCommand> {
         match Goal::Reset.next_step(self.organism, self.state) {
-            NextStep::Change(it) if it.class() == ActionClass::ResetFrozen => self.propose_change(it),
+            NextStep::Change(payload) if payload.class() == ActionClass::ResetFrozen => self.propose_change(payload),
             _ => None,
         }
     }
@@ -126,25 +125,25 @@ impl<'a> Careless<'a> {
     pub(super) fn released_landing(&self) -> Option<&'a Intent> {
         let commit = &self.state.open_candidate()?.manifest.commit;
         let mut landings = self.landings_on(&branch("main")).into_iter();
-        landings.rfind(|it| it.payload.land().is_some_and(|it| it.new == *commit))
+        landings.rfind(|landing| landing.payload.land().is_some_and(|land| land.new == *commit))
     }
 
     /// Returns an amendment that switches between no list of protected branches, and a list that leaves out `topic`.
     /// The amendment also requires the check.
     fn toggle_protection(&self) -> ActionPayload {
-        amend_constitution(self.governance, |it| {
-            let protected = ["main", "work", "new/"].map(|it| branch(it).reference);
+        amend_constitution(self.governance, |constitution| {
+            let protected = ["main", "work", "new/"].map(|name| branch(name).reference);
             let protection = RefProtection {
                 repository: parse_name(REPOSITORY),
                 ref_prefixes: protected.into(),
                 allows_submodules: false,
             };
-            it.protections = Vec::from_iter(it.protections.is_empty().then_some(protection));
-            it.checks = vec![check()];
+            constitution.protections = Vec::from_iter(constitution.protections.is_empty().then_some(protection));
+            constitution.checks = vec![check()];
         })
     }
 
-    fn propose_change(&mut self, payload: ActionPayload) -> Option<Move> {
+    fn propose_change(&mut self, payload: ActionPayload) -> Option<NamedCommand> {
         self.check_idle(&payload.resource())?;
         let kind = format!("{} freeze", payload.class());
         Some((kind, self.organism.propose_change(self.state, payload, self.rng)))
@@ -153,9 +152,9 @@ impl<'a> Careless<'a> {
     /// Returns the intents that can still advance. An unclaimed intent must belong to the current autonomy epoch. A
     /// claimed intent still needs its outcome, even after its epoch has ended.
     fn open_intents(&self) -> Vec<(&'a IntentDigest, &'a TrackedIntent)> {
-        let is_open = |it: &TrackedIntent| {
-            let is_current = it.intent.autonomy_epoch == self.governance.epoch.autonomy_epoch;
-            match self.effect_of(it) {
+        let is_open = |tracked: &TrackedIntent| {
+            let is_current = tracked.intent.autonomy_epoch == self.governance.epoch.autonomy_epoch;
+            match self.effect_of(tracked) {
                 None | Some(EffectStage::Unclaimed) => is_current,
                 Some(effect) => matches!(effect, EffectStage::Claimed { .. }),
             }
@@ -175,24 +174,24 @@ impl<'a> Careless<'a> {
         }
     }
 
-    /// Returns `Some` if the resource has no open intent. Callers use `?` to skip their move while the resource is
+    /// Returns `Some` if the resource has no open intent. Callers use `?` to skip their command while the resource is
     /// busy.
     fn check_idle(&self, resource: &ResourceRef) -> Option<()> {
         let mut open = self.open_intents().into_iter().filter(|(_, it)| !self.has_lost_its_base(it));
-        open.all(|(_, it)| it.intent.payload.resource() != *resource).then_some(())
+        open.all(|(_, tracked)| tracked.intent.payload.resource() != *resource).then_some(())
     }
 
     /// Whether a rollback has taken back the commit that this landing builds on. Nobody waits for such a landing.
     fn has_lost_its_base(&self, intent: &TrackedIntent) -> bool {
-        let is_stale = |it: &LandPayload| self.state.tip_of(&it.resource).is_some_and(|head| *head != it.old);
+        let is_stale = |land: &LandPayload| self.state.tip_of(&land.resource).is_some_and(|head| *head != land.old);
         self.effect_of(intent).is_none() && intent.intent.payload.land().is_some_and(is_stale)
     }
 
     /// Returns the landings that have moved a branch, oldest first. It includes landings that were undone later.
     fn landings_on(&self, branch: &GitRef) -> Vec<&'a Intent> {
-        let mut landed = Vec::from_iter(self.state.intents.values().filter(|it| {
-            it.intent.payload.land().is_some_and(|it| it.resource == *branch)
-                && matches!(self.effect_of(it), Some(EffectStage::Done(_) | EffectStage::RolledBack(_)))
+        let mut landed = Vec::from_iter(self.state.intents.values().filter(|tracked| {
+            tracked.intent.payload.land().is_some_and(|land| land.resource == *branch)
+                && matches!(self.effect_of(tracked), Some(EffectStage::Done(_) | EffectStage::RolledBack(_)))
         }));
         landed.sort_by_key(|it| it.intent.expected_store_version);
         landed.into_iter().map(|it| &it.intent).collect()
@@ -208,7 +207,7 @@ impl<'a> Careless<'a> {
 
     /// Picks a random open intent of a wanted class, and returns its next step. A person, the coordinator or the
     /// executor takes that step.
-    pub(super) fn advance_intent(&mut self, is_wanted: fn(ActionClass) -> bool) -> Option<Move> {
+    pub(super) fn advance_intent(&mut self, is_wanted: fn(ActionClass) -> bool) -> Option<NamedCommand> {
         let (organism, state) = (self.organism, self.state);
         let mut open = self.open_intents();
         open.retain(|(_, it)| is_wanted(it.intent.action));
@@ -216,7 +215,9 @@ impl<'a> Careless<'a> {
         let (intent, resource) = (&live.intent, live.intent.payload.resource());
         let (step, command) = match (&live.stage, self.effect_of(live)) {
             (IntentStage::Frozen, _) => self.decide(*digest, intent)?,
-            (IntentStage::Authorized(it), _) => ("prepare", RawCommand::Prepare { intent_digest: *digest, capability_id: it.capability.id() }),
+            (IntentStage::Authorized(permit), _) => {
+                ("prepare", RawCommand::Prepare { intent_digest: *digest, capability_id: permit.capability.id() })
+            }
             (IntentStage::InTransaction(id), None) => ("commit", RawCommand::Commit(*id)),
             (IntentStage::InTransaction(id), Some(effect)) => {
                 let TransactionStage::Committed { marker, .. } = &state.transactions.get(id)?.stage else {
@@ -252,10 +253,9 @@ impl<'a> Careless<'a> {
             ActionClass::ResetFrozen => self.rng.one_of(&PERSONS)?,
             _ => APPROVER,
         };
-        let challenge = state
-            .challenges
-            .iter()
-            .find(|(_, it)| it.binding.intent_digest == digest && it.approver_subject_id.as_str() == person);
+        let challenge = state.challenges.iter().find(|(_, challenge)| {
+            challenge.binding.intent_digest == digest && challenge.approver_subject_id.as_str() == person
+        });
         Some(match challenge {
             Some((id, _)) => {
                 let approval = Box::new(organism.approve(state, *id)?);
@@ -266,7 +266,7 @@ impl<'a> Careless<'a> {
     }
 
     /// The gate reports that it has carried out an open order for a rollback.
-    fn roll_back(&mut self) -> Option<Move> {
+    fn roll_back(&mut self) -> Option<NamedCommand> {
         let mut rollbacks = self.state.rollbacks.values();
         let order = &rollbacks.find(|it| it.answer.is_none())?.order;
         let outcome = EffectOutcome {
@@ -300,7 +300,7 @@ impl<'a> Careless<'a> {
         agent: &str,
         payload: ActionPayload,
         change: impl FnOnce(&mut ActionProposal),
-    ) -> Option<Move> {
+    ) -> Option<NamedCommand> {
         let (resource, is_landing) = (payload.resource(), payload.land().is_some());
         self.check_idle(&resource)?;
         let grant = find_grant(self.governance, agent).filter(|it| is_landing && it.max_tier >= LANDS);
@@ -331,7 +331,7 @@ impl<'a> Careless<'a> {
         known.and_then(|it| it.head.clone()).unwrap_or_default()
     }
 
-    fn call(&mut self) -> Option<Move> {
+    fn call(&mut self) -> Option<NamedCommand> {
         let resource = ExternalResource { realm: parse_name(REALM), path: Text::lossy(&format!("{CALLS}deploy")) };
         let call = GuardedCall::new(parse_name("deploy"), Digest::of(b"definition"), Vec::new(), Vec::new());
         let payload = CallPayload::new(resource.clone(), self.external_head(&resource), call);
@@ -340,7 +340,7 @@ impl<'a> Careless<'a> {
 
     /// Lands on `main`, on `topic`, or on a new branch that begins at `topic`. Nothing lands on `main` while a release
     /// is open.
-    fn land(&mut self) -> Option<Move> {
+    fn land(&mut self) -> Option<NamedCommand> {
         let topic = branch("topic");
         let base = BaseBranch { head: self.head(&topic), reference: topic.reference.clone() };
         let resource = match self.rng.below(3) {
@@ -366,7 +366,7 @@ impl<'a> Careless<'a> {
         land: LandPayload,
         base: Option<BaseBranch>,
         mission: Option<MissionNumber>,
-    ) -> Option<Move> {
+    ) -> Option<NamedCommand> {
         let request = CheckRequest {
             land: land.clone(),
             base: base.clone(),
@@ -378,14 +378,14 @@ impl<'a> Careless<'a> {
             return named("request", RawCommand::RequestCheck { envelope: signed, payload: bytes });
         };
         let receipt = job.result.as_ref()?.receipt.evidence_digest();
-        self.propose(agent, ActionPayload::Land(land), |it| {
-            (it.evidence, it.base) = (vec![receipt], base);
-            it.mission_id = mission.map(|it| it.id());
+        self.propose(agent, ActionPayload::Land(land), |proposal| {
+            (proposal.evidence, proposal.base) = (vec![receipt], base);
+            proposal.mission_id = mission.map(|number| number.id());
         })
     }
 
     /// The runner reports that a random open check has passed.
-    fn run_check(&mut self) -> Option<Move> {
+    fn run_check(&mut self) -> Option<NamedCommand> {
         let jobs = Vec::from_iter(self.state.checks.values().filter(|it| it.result.is_none()));
         let job = self.rng.one_of(&jobs)?;
         let check_job = CheckAssignment {
@@ -400,13 +400,13 @@ impl<'a> Careless<'a> {
         named("check", RawCommand::ReportCheck(receipt))
     }
 
-    fn act(&mut self, kind: &str, agent: &str, command: &MissionCommand) -> Option<Move> {
+    fn act(&mut self, kind: &str, agent: &str, command: &MissionCommand) -> Option<NamedCommand> {
         let (signed, bytes) = self.sign(agent, command);
         named(kind, RawCommand::Mission { envelope: signed, payload: bytes })
     }
 
-    /// Returns the next move of the first live mission, or proposes a new mission if none is live.
-    fn work_on_mission(&mut self) -> Option<Move> {
+    /// Returns the next command of the first live mission, or proposes a new mission if none is live.
+    fn work_on_mission(&mut self) -> Option<NamedCommand> {
         let missions = self.state.missions.as_ref();
         let Some((&number, mission)) = missions.and_then(|it| it.live.first_key_value()) else {
             return self.draft(missions.map_or(MissionNumber(0), |it| it.last).next());
@@ -436,19 +436,19 @@ impl<'a> Careless<'a> {
                 let land = ActionPayload::Land(LandPayload { resource, old, new });
                 self.propose(agent, land, |it| it.mission_id = Some(number.id()))
             }
-            next => match self.organism.next_mission_act(self.state, 0, self.rng)? {
-                ObservedMissionAct::Send(it @ RawCommand::VerifyMission(_)) => named("prove", it),
-                ObservedMissionAct::Send(it @ RawCommand::AnswerMission(_)) => named(next.word(), it),
-                ObservedMissionAct::Send(it) => named("mission", it),
-                ObservedMissionAct::Land(_) => None,
+            next => match self.organism.next_mission_command(self.state, 0, self.rng)? {
+                NextMissionCommand::Send(command @ RawCommand::VerifyMission(_)) => named("prove", command),
+                NextMissionCommand::Send(command @ RawCommand::AnswerMission(_)) => named(next.word(), command),
+                NextMissionCommand::Send(command) => named("mission", command),
+                NextMissionCommand::Land(_) => None,
             },
         }
     }
 
     /// Proposes the mission with this number. Two of three missions are releases of one of the last two commits of
-    /// `main`. Every third mission lands on an unprotected ref, and has branches, a run, and *readbacks*: steps that a
+    /// `main`. Every third mission lands on an unprotected ref, and has branches, a run, and steps that a
     /// runner proves by reading their result.
-    fn draft(&mut self, mission: MissionNumber) -> Option<Move> {
+    fn draft(&mut self, mission: MissionNumber) -> Option<NamedCommand> {
         let landings = self.landings_on(&branch("main"));
         let last_two = &landings[landings.len().saturating_sub(2)..];
         let is_release = mission.0 % 3 != 1;
@@ -505,13 +505,13 @@ impl<'a> Careless<'a> {
         Some(Ok((kind, by, run.id, act)))
     }
 
-    /// Returns the next move of the open release. Each release gate passes, then the reviewer approves, and then the
+    /// Returns the next command of the open release. Each release test passes, then the reviewer approves, and then the
     /// agent proposes the promotion to each channel.
-    fn release(&mut self) -> Option<Move> {
+    fn release(&mut self) -> Option<NamedCommand> {
         let candidate = self.state.open_candidate()?;
         let (mission, manifest) = (candidate.mission, &candidate.manifest);
         let mut gates = manifest.terms.gates.iter();
-        let (kind, by, act) = match gates.find(|it| !candidate.tests.contains_key(&it.name)) {
+        let (kind, by, act) = match gates.find(|test| !candidate.tests.contains_key(&test.name)) {
             Some(gate) => {
                 let receipt = GateReceipt {
                     gate_id: gate.name.clone(),
@@ -527,12 +527,12 @@ impl<'a> Careless<'a> {
             }
             None => {
                 let mut channels = ReleaseChannel::ALL.iter();
-                let channel = channels.find(|it| !candidate.promoted.contains_key(it))?;
+                let channel = channels.find(|channel| !candidate.promoted.contains_key(channel))?;
                 let resource = manifest.terms.resource(*channel);
                 let (old, new) = (self.external_head(&resource), manifest.head());
                 let payload = ActionPayload::ReleasePromote(SwapPayload { resource, old, new });
-                return self.propose(PRINCIPAL, payload, |it| {
-                    it.mission_id = Some(mission.id());
+                return self.propose(PRINCIPAL, payload, |proposal| {
+                    proposal.mission_id = Some(mission.id());
                 });
             }
         };
@@ -541,5 +541,5 @@ impl<'a> Careless<'a> {
     }
 }
 
-/// A report about a run: the kind of move, the signer's name, the run's id, and the act.
+/// A report about a run: the kind of command, the signer's name, the run's id, and the act.
 type Report = (&'static str, String, Digest, RunAct);

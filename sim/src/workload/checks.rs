@@ -13,7 +13,7 @@ use redlatch_journal::Authority;
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_proto::v1::job::Kind;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_runner::pull::{Pull, Worker};
+use redlatch_runner::job_loop::{Pull, Worker};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Acceptance, Event, Reply};
@@ -90,12 +90,12 @@ pub(super) fn check_receipt(
     candidate: Candidate,
     feature_level: u64,
 ) -> Envelope {
-    organism.changed_gate_receipt(job.request.land.candidate_digest(), |it| {
-        it.gate_id = job.check.name.clone();
+    organism.changed_gate_receipt(job.request.land.candidate_digest(), |receipt| {
+        receipt.gate_id = job.check.name.clone();
         if candidate == Candidate::Broken {
-            it.verdict_and_findings.verdict = GateVerdict::Failed;
+            receipt.verdict_and_findings.verdict = GateVerdict::Failed;
         }
-        it.check = Some(CheckReport {
+        receipt.check = Some(CheckReport {
             definition_digest: job.check.digest(),
             notes: None,
             base_commit: job.request.base_commit().clone(),
@@ -110,9 +110,9 @@ pub(super) fn check_receipt(
                 })
             }),
             request_id,
-            blocks: job.blocks.iter().map(|it| it.scope_in(&[])).collect(),
+            blocks: job.blocks.iter().map(|block| block.scope_in(&[])).collect(),
         });
-        it.set_notes(CheckNotes::default(), feature_level);
+        receipt.set_notes(CheckNotes::default(), feature_level);
     })
 }
 
@@ -146,8 +146,8 @@ impl Workload {
     /// Has people add the check to the constitution, and waits until it is in force.
     pub async fn require_check(&self, rng: &mut Rng) {
         let next_step = |state: &Authority| match &state.governance {
-            Some(it) if it.constitution.checks.is_empty() => {
-                NextStep::Change(amend_constitution(it, |it| it.checks = vec![check()]))
+            Some(governance) if governance.constitution.checks.is_empty() => {
+                NextStep::Change(amend_constitution(governance, |it| it.checks = vec![check()]))
             }
             Some(_) => NextStep::Done,
             None => NextStep::Wait,
@@ -173,16 +173,16 @@ impl Workload {
         };
         // The real runner also reads the level before the check begins.
         let level = self.wait_for(|it| Some(it.feature_level())).await;
-        self.stage.note(Who::World, "a runner begins a check");
+        self.context.note(Who::World, "a runner begins a check");
         self.count("checks begun");
         let mut unfinished = Unfinished(Some(self));
         sleep(RUN_TIME).await;
         unfinished.0 = None;
 
         let mut candidates = [Candidate::Broken, Candidate::Redefining, Candidate::Weakening].into_iter();
-        let candidate = candidates.find(|it| job.request.land.new.0[0] == *it as u8);
+        let candidate = candidates.find(|candidate| job.request.land.new.0[0] == *candidate as u8);
         let candidate = candidate.unwrap_or(Candidate::Good);
-        let receipt = check_receipt(&self.stage.organism, &job, origin.event_id, candidate, level);
+        let receipt = check_receipt(&self.context.organism, &job, origin.event_id, candidate, level);
         let report = RawCommand::ReportCheck(receipt).to_canonical();
         while nodes.submit(&report, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await.is_err() {
             sleep(POLL_INTERVAL).await;
@@ -201,7 +201,7 @@ impl Workload {
             CheckRequest { pull_request: None, land: land.clone(), base: None, definition_digest: check.digest() };
         let (payload, name) = (request.to_canonical(), agent_name(agent));
         let command = |now, key| {
-            let envelope = self.stage.organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
+            let envelope = self.context.organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
             RawCommand::RequestCheck { envelope, payload: Bytes(payload.clone()) }
         };
         self.submit_as(agent, command, rng).await
@@ -234,8 +234,9 @@ impl Workload {
         evidence: Digest,
         rng: &mut Rng,
     ) -> Result<IntentDigest, Refusal> {
-        let change =
-            |it: &mut ActionProposal| (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), vec![evidence]);
+        let change = |proposal: &mut ActionProposal| {
+            (proposal.payload, proposal.evidence) = (ActionPayload::Land(land.clone()), vec![evidence])
+        };
         self.freeze_changed(agent, change, rng).await
     }
 
@@ -246,7 +247,7 @@ impl Workload {
         change: impl Fn(&mut ActionProposal),
         rng: &mut Rng,
     ) -> Result<IntentDigest, Refusal> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let command = |now, key| {
             let mut proposal = organism.proposal(agent, now, key);
             self.expect_block_versions(&mut proposal);
@@ -262,7 +263,8 @@ impl Workload {
 
     /// Sets the proposal's expected versions of blocks to the versions that are in force.
     pub(super) fn expect_block_versions(&self, proposal: &mut ActionProposal) {
-        let versions = |it: &Authority| Some(it.governance.as_ref()?.constitution.versions_for(&proposal.payload));
+        let versions =
+            |state: &Authority| Some(state.governance.as_ref()?.constitution.versions_for(&proposal.payload));
         if let Some((boundary, contract)) = self.read_state(versions) {
             proposal.expected_boundary_version = boundary;
             proposal.expected_contract_version = contract;

@@ -79,7 +79,7 @@ async fn decide_and_commit(
     intent: IntentDigest,
     rng: &mut Rng,
 ) -> Option<(TransactionId, MarkerNumber)> {
-    let organism = &load.stage.organism;
+    let organism = &load.context.organism;
     let basis = load.basis(intent, rng).await?;
     load.record_approval(&basis).await?;
     let command = load.read_state(|state| organism.decide(state, intent, basis, rng))?;
@@ -87,17 +87,19 @@ async fn decide_and_commit(
         return None;
     };
     leave_time_for_a_red(rng).await;
-    let Acceptance::Prepared(id) = propose_step(load, RawCommand::Prepare { intent_digest: intent, capability_id: capability }).await?.0 else {
+    let Acceptance::Prepared(id) =
+        propose_step(load, RawCommand::Prepare { intent_digest: intent, capability_id: capability }).await?.0
+    else {
         return None;
     };
     leave_time_for_a_red(rng).await;
     let (Acceptance::Committed(marker), position) = propose_step(load, RawCommand::Commit(id)).await? else {
         return None;
     };
-    load.stage.note(Who::World, format_args!("committed {} at {position:?}", short(Some(intent))));
+    load.context.note(Who::World, format_args!("committed {} at {position:?}", short(Some(intent))));
     load.count("committed");
-    let at_us = load.stage.now_us();
-    load.stage.history().promises.acknowledge(at_us, Promised::Committed(id), position);
+    let at_us = load.context.now_us();
+    load.context.observed().promises.acknowledge(at_us, Promised::Committed(id), position);
     Some((id, marker))
 }
 
@@ -109,13 +111,13 @@ async fn leave_time_for_a_red(rng: &mut Rng) {
 /// Proposes one step on the present leader, without retries. Returns the result and the position of its leaf, or `None`
 /// if the step was refused or got no answer.
 async fn propose_step(load: &Workload, command: RawCommand) -> Option<(Acceptance, Option<u64>)> {
-    let (_, raft) = leader_of(load.seats.iter())?;
+    let (_, raft) = leader_of(load.machines.iter())?;
     let proposed = raft.propose(CommandClass::Client, command.to_canonical(), STEP_DEADLINE).await.ok()?;
     let position = (!proposed.positions.is_empty()).then_some(proposed.positions.start);
     match proposed.outcome.reply {
         Ok(accepted) => Some((accepted, position)),
         Err(refusal) => {
-            load.stage.note(Who::World, format_args!("a step is refused: {refusal}"));
+            load.context.note(Who::World, format_args!("a step is refused: {refusal}"));
             load.count("steps refused");
             None
         }
@@ -133,7 +135,7 @@ pub(super) fn build_claim(resource: &ResourceRef, transaction_id: TransactionId,
 }
 
 async fn claim(load: &Workload, gate: &Nodes, intent: IntentDigest, id: TransactionId, marker: MarkerNumber) {
-    let Some((_, raft)) = leader_of(load.seats.iter()) else {
+    let Some((_, raft)) = leader_of(load.machines.iter()) else {
         return;
     };
     let resource = raft.read(|state| {
@@ -142,13 +144,13 @@ async fn claim(load: &Workload, gate: &Nodes, intent: IntentDigest, id: Transact
     });
     let Some(resource) = resource else { return };
     let claim = build_claim(&resource, id, marker);
-    let command = load.stage.organism.claim(&claim).to_canonical();
+    let command = load.context.organism.claim(&claim).to_canonical();
     let claimed = gate.submit(&command, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await;
     match claimed {
         Ok(submitted) => match submitted.accepted() {
             Ok(_) => load.count("claimed"),
             Err(refusal) => {
-                load.stage.note(Who::World, format_args!("the claim is refused: {refusal}"));
+                load.context.note(Who::World, format_args!("the claim is refused: {refusal}"));
                 load.count("claims refused");
             }
         },

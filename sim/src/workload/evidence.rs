@@ -1,8 +1,7 @@
 //! The steps of the scenario `evidence`: what people and an agent do under an evidence rule. They also try each step
 //! too early, and expect the journal to refuse it.
 //!
-//! The *story* has three parts: `earn`, `lose` and `release`. To *measure* the agent means that runners count its cases
-//! and report the result. The runners are in `attesters.rs`.
+//! The scenario has three parts: `earn`, `lose` and `release`. The runners are in `attesters.rs`.
 
 use redlatch_base::Role;
 use redlatch_base::world::sleep;
@@ -10,13 +9,13 @@ use redlatch_journal::Authority;
 use redlatch_types::records::*;
 use redlatch_types::{Bytes, Digest, IntentDigest, Refusal};
 
-use super::attesters::Attester;
+use super::attesters::EvidenceWorker;
 use super::people::{RETRY_PAUSE, is_undecided};
 use super::runs::{MISSION, REVIEWER, branch};
 use super::{Candidate, Workload};
 use crate::goals::terms::{find_grant, restoration};
 use crate::goals::{Goal, NextStep, members};
-use crate::mission_acts::ObservedMissionAct;
+use crate::mission_acts::NextMissionCommand;
 use crate::organism::{OFFICER, REPOSITORY, agent_name, parse_name};
 use crate::policies::RUNNER;
 use crate::seed::Rng;
@@ -34,7 +33,7 @@ const SPEC: RequiredMetrics = RequiredMetrics {
     ..RequiredMetrics::AGENT
 };
 
-/// An answer that the story does not expect.
+/// An answer that the scenario does not expect.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(crate) enum Surprise {
     #[error("the journal refuses a lawful step: {0}")]
@@ -43,15 +42,15 @@ pub(crate) enum Surprise {
     NotRefused(Refusal, Option<Refusal>),
 }
 
-/// Runs one part of the story. If the leader is killed during a step, the step continues with the next leader.
-pub(crate) struct Story {
+/// Runs one part of the scenario. If the leader is killed during a step, the step continues with the next leader.
+pub(crate) struct EvidenceSteps {
     load: Workload,
     rng: Rng,
 }
 
-impl Story {
-    pub(crate) fn new(load: &Workload, part: &str) -> Story {
-        Story { load: load.clone(), rng: load.rng(part) }
+impl EvidenceSteps {
+    pub(crate) fn new(load: &Workload, part: &str) -> EvidenceSteps {
+        EvidenceSteps { load: load.clone(), rng: load.rng(part) }
     }
 
     /// Takes the agent from A1 to A3. On the way, the journal must refuse the promotion three times: without a
@@ -60,8 +59,8 @@ impl Story {
     pub(crate) async fn earn(mut self) -> Result<(), Surprise> {
         self.set_rule().await;
         self.try_promotion().await?;
-        Attester::start(&self.load, RUNNER, ActorKind::Runner, &mut self.rng);
-        let second = Attester::start(&self.load, SECOND_RUNNER, ActorKind::Runner, &mut self.rng);
+        EvidenceWorker::start(&self.load, RUNNER, ActorKind::Runner, &mut self.rng);
+        let second = EvidenceWorker::start(&self.load, SECOND_RUNNER, ActorKind::Runner, &mut self.rng);
         for commit in [1, 2, 2] {
             self.land(commit).await?;
         }
@@ -71,10 +70,10 @@ impl Story {
         self.land(3).await?;
         self.measure(1).await?;
         self.try_promotion().await?;
-        Attester::start(&self.load, SECOND_RUNNER, ActorKind::Runner, &mut self.rng);
+        EvidenceWorker::start(&self.load, SECOND_RUNNER, ActorKind::Runner, &mut self.rng);
         self.wait_for_reports(2).await;
         // While nothing is stopped, the goal `Reset` only promotes agents back to their earlier tiers.
-        let promote = |it: &Authority| Goal::Reset.next_step(&self.load.stage.organism, it);
+        let promote = |state: &Authority| Goal::Reset.next_step(&self.load.context.organism, state);
         self.load.change_until_done(promote, &mut self.rng).await;
         Ok(())
     }
@@ -85,10 +84,10 @@ impl Story {
     pub(crate) async fn lose(mut self) -> Result<(), Surprise> {
         let (intent, agent) = (self.land(4).await?, parse_name(&agent_name(AGENT)));
         self.record(EvidenceAct::MarkWrong { intent, agent, reason: Text::lossy("simulated") }).await?;
-        self.load.wait_for(|it| (grant(it).max_tier == Tier::A2).then_some(())).await;
-        let reset = |it: &Authority| match it.stops.is_empty() {
+        self.load.wait_for(|state| (grant(state).max_tier == Tier::A2).then_some(())).await;
+        let reset = |state: &Authority| match state.stops.is_empty() {
             true => NextStep::Done,
-            false => Goal::Reset.next_step(&self.load.stage.organism, it),
+            false => Goal::Reset.next_step(&self.load.context.organism, state),
         };
         self.load.change_until_done(reset, &mut self.rng).await;
         self.try_change(|it| restoration(grant(it), Tier::A3), Refusal::KernelFloor).await?;
@@ -114,15 +113,16 @@ impl Story {
             ActionPayload::ReleasePromote(SwapPayload { resource, old: Bytes::default(), new })
         });
         let rehearsal = &manifest.terms.rehearsal;
-        self.load.wait_for(|it| it.open_candidate()?.tests.get(rehearsal).cloned()).await;
+        self.load.wait_for(|state| state.open_candidate()?.tests.get(rehearsal).cloned()).await;
         expect_refusal(self.propose(&canary).await, Refusal::NotProven)?;
-        Attester::start(&self.load, &agent_name(REVIEWER), ActorKind::Agent, &mut self.rng);
-        self.load.wait_for(|it| it.open_candidate()?.check_passed().ok()).await;
+        EvidenceWorker::start(&self.load, &agent_name(REVIEWER), ActorKind::Agent, &mut self.rng);
+        self.load.wait_for(|state| state.open_candidate()?.check_passed().ok()).await;
         expect_refusal(self.propose(&wrong_digest).await, Refusal::CandidateMismatch)?;
         expect_refusal(self.propose(&stable).await, Refusal::NotProven)?;
         for promotion in [canary, stable] {
             let channel = promotion.resource().id();
-            let is_due = |it: &Authority| (it.mission(MISSION)?.current_contract()?.landing? == channel).then_some(());
+            let is_due =
+                |state: &Authority| (state.mission(MISSION)?.current_contract()?.landing? == channel).then_some(());
             self.load.wait_for(is_due).await;
             self.achieve(&promotion).await?;
         }
@@ -132,7 +132,7 @@ impl Story {
 
     /// Enrols the second runner, sets the rule, and lowers the agent to A1.
     async fn set_rule(&mut self) {
-        let organism = &self.load.stage.organism;
+        let organism = &self.load.context.organism;
         let runner = ClientIdentity {
             subject_id: parse_name(SECOND_RUNNER),
             actor_kind: ActorKind::Runner,
@@ -146,10 +146,10 @@ impl Story {
             ..EvidenceRequirements::new(terms.runners)
         };
         let next_step = |state: &Authority| match &state.governance {
-            Some(it) if it.enrolled(&runner.subject_id).is_none() => {
+            Some(governance) if governance.enrolled(&runner.subject_id).is_none() => {
                 NextStep::Change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(runner.clone()))))
             }
-            Some(it) if it.evidence_rule().is_none() => {
+            Some(governance) if governance.evidence_rule().is_none() => {
                 NextStep::Change(ActionPayload::EvidenceChange(Some(Box::new(rule.clone()))))
             }
             _ => Goal::Demote(AGENT).next_step(organism, state),
@@ -166,8 +166,9 @@ impl Story {
     }
 
     async fn wait_for_reports(&self, runners: usize) {
-        let has_reports =
-            |it: &Authority| (it.evidence.measurement_requests.values().next()?.reports.len() == runners).then_some(());
+        let has_reports = |state: &Authority| {
+            (state.evidence.measurement_requests.values().next()?.reports.len() == runners).then_some(())
+        };
         self.load.wait_for(has_reports).await;
     }
 
@@ -178,15 +179,15 @@ impl Story {
 
     /// Proposes the agent's promotion, and expects the refusal `NotMeasured`.
     async fn try_promotion(&mut self) -> Result<(), Surprise> {
-        let organism = self.load.stage.organism.clone();
-        self.try_change(|it| Goal::Reset.next_step(&organism, it), Refusal::NotMeasured).await
+        let organism = self.load.context.organism.clone();
+        self.try_change(|state| Goal::Reset.next_step(&organism, state), Refusal::NotMeasured).await
     }
 
     /// Proposes the change that `step` returns, and expects the journal to refuse it for the reason `expected`.
     async fn try_change(&mut self, step: impl Fn(&Authority) -> NextStep, expected: Refusal) -> Result<(), Surprise> {
         let (load, rng) = (&self.load, &mut self.rng);
         let propose = |state: &Authority| match step(state) {
-            NextStep::Change(it) => Some(load.stage.organism.propose_change(state, it, rng)),
+            NextStep::Change(payload) => Some(load.context.organism.propose_change(state, payload, rng)),
             _ => None,
         };
         let command = load.wait_for(propose).await;
@@ -216,8 +217,8 @@ impl Story {
     }
 
     fn outcome(&self, intent: IntentDigest) -> Option<OutcomeKind> {
-        let history = self.load.stage.history();
-        Some(history.journal.reported.values().find(|it| it.intent == intent)?.outcome)
+        let observed = self.load.context.observed();
+        Some(observed.journal.reported.values().find(|it| it.intent == intent)?.outcome)
     }
 
     /// The agent proposes a landing or a promotion. Below A3 it asks persons.
@@ -228,12 +229,12 @@ impl Story {
             Some((resource.map_or(0, |it| it.store_version), grant))
         };
         let (version, grant) = self.load.wait_for(read).await;
-        let change = |it: &mut ActionProposal| {
-            (it.payload, it.rollback) = (payload.clone(), RollbackPlan::FreezeRef);
-            (it.expected_store_version, it.applicable_grant_id) = (version, grant);
+        let change = |proposal: &mut ActionProposal| {
+            (proposal.payload, proposal.rollback) = (payload.clone(), RollbackPlan::FreezeRef);
+            (proposal.expected_store_version, proposal.applicable_grant_id) = (version, grant);
             match payload.land() {
-                Some(_) => it.asks_persons = grant.is_none().then_some(true),
-                None => it.mission_id = Some(MISSION.id()),
+                Some(_) => proposal.asks_persons = grant.is_none().then_some(true),
+                None => proposal.mission_id = Some(MISSION.id()),
             }
         };
         self.load.freeze_changed(AGENT, change, &mut self.rng).await
@@ -243,8 +244,8 @@ impl Story {
     async fn work_on_mission(&mut self, is_done: impl Fn(&Authority) -> bool) {
         let (load, rng) = (&self.load, &mut self.rng);
         while !load.wait_for(|it| Some(is_done(it))).await {
-            let act = load.read_state(|it| load.stage.organism.next_mission_act(it, 0, rng));
-            if let Some(ObservedMissionAct::Send(command)) = act {
+            let act = load.read_state(|state| load.context.organism.next_mission_command(state, 0, rng));
+            if let Some(NextMissionCommand::Send(command)) = act {
                 load.propose_until_answered(command).await;
             }
             sleep(RETRY_PAUSE).await;

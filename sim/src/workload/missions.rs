@@ -1,7 +1,7 @@
-//! Sessions that work on missions. A *session* is a loop that reads the state and sends the next act of a mission.
+//! Sessions of agents that read the state and send the next command of a mission, again and again.
 //!
 //! Several sessions of the same agents work at the same time, as happens after an agent has lost its context. So two
-//! commands can name the same head, the number of the mission's last event. The journal must accept only one of them.
+//! commands can name the same last event of the mission. The journal must accept only one of them.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
 
 use super::Workload;
-use crate::mission_acts::ObservedMissionAct;
+use crate::mission_acts::NextMissionCommand;
 use crate::seed::Rng;
 use crate::world::World;
 
@@ -40,13 +40,13 @@ async fn work(load: Workload, session: u64, missions: u64) {
     let mut rng = load.rng(&format!("mission session {session}"));
     while load.is_running() {
         sleep(Duration::from_millis(rng.between(1, ACT_PAUSE_MS))).await;
-        let organism = &load.stage.organism;
-        let act = load.read_state(|state| organism.next_mission_act(state, missions, &mut rng));
+        let organism = &load.context.organism;
+        let act = load.read_state(|state| organism.next_mission_command(state, missions, &mut rng));
         match act {
-            Some(ObservedMissionAct::Send(command)) => {
+            Some(NextMissionCommand::Send(command)) => {
                 load.propose_until_answered(command).await;
             }
-            Some(ObservedMissionAct::Land(proposal)) => {
+            Some(NextMissionCommand::Land(proposal)) => {
                 load.land_for_mission(proposal, &mut rng).await;
             }
             None => {}

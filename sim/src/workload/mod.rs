@@ -45,7 +45,7 @@ use redlatch_types::records::RedScope;
 use redlatch_types::{Canonical, IntentDigest};
 
 use crate::organism::{AGENTS, node_name};
-use crate::process::{Seat, Stage, clients_address, credentials};
+use crate::process::{NodeMachine, RunContext, clients_address, credentials};
 use crate::seed::{Rng, Seed};
 use crate::trace::Who;
 use crate::world::World;
@@ -95,8 +95,8 @@ impl fmt::Display for Counts {
 /// The state that all simulated clients share. Clones refer to the same state.
 #[derive(Clone)]
 pub struct Workload {
-    stage: Stage,
-    seats: Vec<Arc<Seat>>,
+    context: RunContext,
+    machines: Vec<Arc<NodeMachine>>,
     seed: Seed,
     shared: Arc<Shared>,
 }
@@ -149,8 +149,8 @@ impl Workload {
     /// A workload without running processes. The caller starts what it needs.
     pub fn idle(world: &World) -> Workload {
         Workload {
-            stage: world.stage.clone(),
-            seats: world.seats().cloned().collect(),
+            context: world.context.clone(),
+            machines: world.machines().cloned().collect(),
             seed: world.seed,
             shared: Arc::default(),
         }
@@ -201,7 +201,7 @@ impl Workload {
     /// Returns a client with this role and name, for the nodes of the newest roster. With `only`, the client calls only
     /// that node.
     pub fn nodes(&self, role: Role, name: &str, only: Option<u64>) -> Nodes {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let roster = self.newest_roster();
         let numbers = roster.nodes.iter().map(|node| node.node_id.0);
         let addresses = numbers
@@ -247,11 +247,11 @@ fn short(intent: Option<IntentDigest>) -> String {
 /// Submits the verifiers' confirmations until the quorum has its key. After that the sentinel may sign REDs.
 async fn activate(load: Workload) {
     let nodes = load.nodes(Role::Verifier, "va", None);
-    let command = load.stage.organism.key_confirmations().to_canonical();
+    let command = load.context.organism.key_confirmations().to_canonical();
     while load.is_running() {
         let answer = nodes.submit(&command, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO).await;
         if answer.is_ok_and(|submitted| submitted.accepted().is_ok()) {
-            load.stage.note(Who::World, "the quorum has its key");
+            load.context.note(Who::World, "the quorum has its key");
             load.shared.quorum_has_key.store(true, Ordering::Relaxed);
             return;
         }

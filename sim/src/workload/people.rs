@@ -1,9 +1,8 @@
 //! Simulated *people*: an operator and a person who change the organism. They take each change from its proposal to its
-//! effect, and continue until their *goal*, a wanted state of the organism, is reached.
+//! effect, and continue until their [`Goal`] is reached.
 //!
-//! The *basis* of a decision is what it rests on: votes, receipts or a person's approval. In a world without the real
-//! parties, people build the decision themselves (the upper path). With the real parties, they only send the basis to
-//! the leader (the lower path), because the leader has to ask the real sentinel for its GREEN.
+//! In a world without the real parties, people build the decision themselves (the upper path). With the real parties,
+//! they only send its [`Basis`] to the leader (the lower path), which has to ask the real sentinel for its GREEN.
 //!
 //! ```text
 //!   next step ─▶ propose ─▶ basis ─┬─▶ decide ─▶ prepare ─▶ commit ─────────────────────┬─▶ activate, or claim and report
@@ -76,7 +75,7 @@ impl Workload {
             let changed = match leader.map(|raft| raft.read(|state| next_step(&state.authority))) {
                 Some(NextStep::Done) => return,
                 Some(NextStep::Change(payload)) => self.try_change(payload, rng).await,
-                Some(NextStep::Key(confirmed)) if self.stage.parties.get().is_none() => {
+                Some(NextStep::Key(confirmed)) if self.context.parties.get().is_none() => {
                     self.propose_until_answered(*confirmed).await.map(|_| ())
                 }
                 // Wait for a leader or for another process. Real verifiers confirm their key themselves.
@@ -122,7 +121,7 @@ impl Workload {
 
     /// Freezes the next change towards a goal. `None` if no change is due, or if the journal refuses it.
     pub(super) async fn freeze_change(&self, goal: Goal, rng: &mut Rng) -> Option<IntentDigest> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let step = self.read_state(|state| Some(goal.next_step(organism, state)))?;
         let NextStep::Change(payload) = step else {
             return None;
@@ -132,7 +131,7 @@ impl Workload {
 
     /// Freezes a change. `None` if the journal refuses it.
     pub(super) async fn propose_change(&self, payload: ActionPayload, rng: &mut Rng) -> Option<IntentDigest> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let proposal = self.read_state(|state| Some(organism.propose_change(state, payload, rng)))?;
         match self.propose_until_answered(proposal).await? {
             Acceptance::Frozen(intent) => Some(intent),
@@ -143,7 +142,7 @@ impl Workload {
     /// Returns the leader, once it has confirmed that its state is no older than this call. Without that, the stale
     /// state of a deposed leader could wrongly show that nothing is left to do.
     async fn confirmed_leader(&self) -> Option<Raft> {
-        let (_, raft) = leader_of(self.seats.iter())?;
+        let (_, raft) = leader_of(self.machines.iter())?;
         raft.read_point(STEP_DEADLINE).await.ok()?;
         Some(raft)
     }
@@ -168,7 +167,7 @@ impl Workload {
     /// Decides a frozen intent and puts it into effect. `None` if a step was refused.
     pub(super) async fn carry_out(&self, intent: IntentDigest, rng: &mut Rng) -> Option<()> {
         let basis = self.basis(intent, rng).await?;
-        let (transaction, marker) = if self.stage.parties.get().is_some() {
+        let (transaction, marker) = if self.context.parties.get().is_some() {
             self.submit_basis(intent, basis).await?
         } else {
             self.decide_and_commit(intent, basis, rng).await?
@@ -178,7 +177,7 @@ impl Workload {
 
     /// What the decision on an intent rests on: votes, receipts or a person's approval.
     pub(super) async fn basis(&self, intent: IntentDigest, rng: &mut Rng) -> Option<Basis> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let frozen = self.read_state(|state| Some(state.intents.get(&intent)?.intent.clone()))?;
         match frozen.required_authority_variant {
             AuthorityVariant::AgentQuorum => Some(Basis::Votes),
@@ -214,7 +213,7 @@ impl Workload {
         basis: Basis,
         rng: &mut Rng,
     ) -> Option<(TransactionId, MarkerNumber)> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         self.record_approval(&basis).await?;
         let decision = self.read_state(|state| organism.decide(state, intent, basis, rng))?;
         let Acceptance::Authorized(capability) = self.propose_until_answered(decision).await? else {
@@ -259,14 +258,14 @@ impl Workload {
     /// left to the effectors, and a landing to the real gate if it runs. This function claims and reports any other
     /// effect.
     async fn take_effect(&self, intent: IntentDigest, transaction: TransactionId, marker: MarkerNumber) -> Option<()> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let frozen = self.read_state(|state| Some(state.intents.get(&intent)?.intent.clone()))?;
         let payload = &frozen.payload;
         // Effectors carry these out.
         if payload.call().is_some() || frozen.promoted_manifest().is_some() {
             return Some(());
         }
-        if payload.land().is_some() && self.stage.parties.get().is_some() {
+        if payload.land().is_some() && self.context.parties.get().is_some() {
             self.wait_until_landed(&payload.resource()).await;
             return Some(());
         }
@@ -291,7 +290,7 @@ impl Workload {
 
     /// Reads the state of the node that claims to lead.
     pub(super) fn read_state<T>(&self, read_state: impl FnOnce(&Authority) -> Option<T>) -> Option<T> {
-        let (_, raft) = leader_of(self.seats.iter())?;
+        let (_, raft) = leader_of(self.machines.iter())?;
         raft.read(|state| read_state(&state.authority))
     }
 
@@ -300,12 +299,12 @@ impl Workload {
         let command = command.to_canonical();
         let class = CommandKind::peek(&command).map_or(CommandClass::Client, queue_class);
         loop {
-            if let Some((_, raft)) = leader_of(self.seats.iter())
+            if let Some((_, raft)) = leader_of(self.machines.iter())
                 && let Ok(committed) = raft.propose(class, command.clone(), STEP_DEADLINE).await
             {
                 let refused = |refusal| {
                     let what = format_args!("the journal refuses a proposal: {refusal}");
-                    self.stage.note(Who::World, what);
+                    self.context.note(Who::World, what);
                 };
                 return committed.outcome.reply.map_err(refused).ok();
             }
@@ -326,10 +325,10 @@ pub(super) fn new_call(prefix: &str, rng: &mut Rng) -> ActionPayload {
 
 /// Works on a goal until it is reached, even after the workload has stopped.
 async fn work_on_goal(load: Workload, goal: Goal, mut rng: Rng) {
-    let organism = Arc::clone(&load.stage.organism);
+    let organism = Arc::clone(&load.context.organism);
     load.change_until_done(|state| goal.next_step(&organism, state), &mut rng).await;
     let what = format_args!("people have reached the goal: {goal}");
-    load.stage.note(Who::World, what);
+    load.context.note(Who::World, what);
     load.count(GOALS_REACHED);
 }
 

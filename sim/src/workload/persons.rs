@@ -17,7 +17,9 @@ use redlatch_journal::Authority;
 use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
-use redlatch_types::records::{ActionPayload, CALLS, ORGANISM_REALM, OwnedTarget, OwnerRule, Owners, SubjectPayload, Text};
+use redlatch_types::records::{
+    ActionPayload, CALLS, ORGANISM_REALM, OwnedTarget, OwnerRule, Owners, SubjectPayload, Text,
+};
 use redlatch_types::{Canonical, IntentDigest};
 
 use super::Workload;
@@ -64,7 +66,7 @@ impl Workload {
     /// Has a person ask for a challenge about a change, and answer it at random. `None` if the journal refuses the
     /// answer, or issues no challenge, for example because the change has ended.
     async fn answer(&self, person: &str, intent: IntentDigest, rng: &mut Rng) -> Option<()> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let question = self.read_state(|state| Some(organism.ask_challenge(state, person, intent, rng)))?;
         let Acceptance::ChallengeIssued(challenge) = self.propose_until_answered(question).await? else {
             return None;
@@ -86,7 +88,7 @@ impl Workload {
     /// Sends two answers at the same time, to different nodes if two nodes claim to lead. At most one counts,
     /// because they answer the same challenge.
     async fn answer_twice(&self, one: RawCommand, other: RawCommand) {
-        let running = self.seats.iter().filter_map(|seat| seat.raft());
+        let running = self.machines.iter().filter_map(|machine| machine.raft());
         let leaders: Vec<Raft> = running.filter(|raft| raft.leads()).collect();
         let (Some(first), Some(last)) = (leaders.first(), leaders.last()) else {
             return;
@@ -104,7 +106,7 @@ impl Workload {
 
     /// Tries to decide a change until it has ended.
     async fn decide_when_possible(&self, intent: IntentDigest, rng: &mut Rng) {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         // While no node leads, `read_state` returns `None`. The change may still be open then, so keep trying.
         let is_open = |state: &Authority| Some(is_undecided(state, &intent).is_some());
         while self.is_running() && self.read_state(is_open) != Some(false) {
@@ -154,7 +156,8 @@ fn divide_duties(state: &Authority) -> NextStep {
         return NextStep::Wait;
     };
     if governance.enrolled(&parse_name(OUTSIDER)).is_some_and(|it| it.has_scope(REPOSITORY)) {
-        let change = SubjectPayload::Rescope { subject_id: parse_name(OUTSIDER), scopes: vec![parse_name(ORGANISM_REALM)] };
+        let change =
+            SubjectPayload::Rescope { subject_id: parse_name(OUTSIDER), scopes: vec![parse_name(ORGANISM_REALM)] };
         return NextStep::Change(ActionPayload::SubjectChange(Box::new(change)));
     }
     if !governance.constitution.owner_rules().is_empty() {
@@ -182,8 +185,8 @@ async fn answer_changes(load: Workload, person: &'static str) {
 
 /// The calls and changes of grants that are not decided yet.
 fn open_changes(state: &Authority) -> Vec<IntentDigest> {
-    let changes = state.intents.iter().filter(|(intent, it)| {
-        let is_disputed = matches!(it.intent.payload, ActionPayload::GrantChange(_) | ActionPayload::Call(_));
+    let changes = state.intents.iter().filter(|(intent, tracked)| {
+        let is_disputed = matches!(tracked.intent.payload, ActionPayload::GrantChange(_) | ActionPayload::Call(_));
         is_disputed && is_undecided(state, intent).is_some()
     });
     changes.map(|(intent, _)| *intent).collect()

@@ -1,8 +1,7 @@
 //! The parties of the landing queue: agents, the gate's service, and a person who approves reviews.
 //!
-//! The nodes list each open request with its next step. The service *carries* the requests: it takes those steps, with
-//! the simulated commits of [`crate::builds`]. [`crate::gate`] pushes the committed landings. An *exact* request lands
-//! its own commit, without a rebase.
+//! The nodes list each open request with its next step. The service takes those steps, with the simulated commits of
+//! [`crate::builds`]. [`crate::gate`] pushes the committed landings.
 //!
 //! The parties also send commands that the journal must refuse. They ignore the answers, because an invariant reports
 //! any such command that was accepted.
@@ -14,7 +13,7 @@ use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::world::{Monotonic, sleep};
 use redlatch_journal::Authority;
-use redlatch_journal::queue::{QueuedRequest, QueueStep};
+use redlatch_journal::queue::{QueueStep, QueuedRequest};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::QueueRequest;
 use redlatch_types::command::RawCommand;
@@ -49,13 +48,13 @@ async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(QueuedRequest, QueueStep
         )
         .await;
     let entries = answer.iter().flat_map(|it| &it.entries);
-    entries.map(|it| Canonical::from_canonical(it).expect("a node lists canonical entries")).collect()
+    entries.map(|entry| Canonical::from_canonical(entry).expect("a node lists canonical entries")).collect()
 }
 
 impl Workload {
     /// An agent asks for the landing of a change. Without a change, it asks for the exact first commit of the branch.
     pub(crate) async fn request_landing(&self, agent: u64, change: Option<Change>) -> Result<Digest, Refusal> {
-        let rng = &mut self.rng(&format!("request at {}", self.stage.now_us()));
+        let rng = &mut self.rng(&format!("request at {}", self.context.now_us()));
         let head = change.map(|it| it.commit(rng.digest()));
         self.request_commit(agent, head, rng).await
     }
@@ -74,7 +73,7 @@ impl Workload {
             None => (Bytes::default(), root, LandingMethod::Exact),
         };
         let resource = GitRef { repository: parse_name(REPOSITORY), reference: Text::lossy(&format!("{CHECKED}main")) };
-        let expires_at = self.stage.organism.genesis.created_at + HOUR_MS;
+        let expires_at = self.context.organism.genesis.created_at + HOUR_MS;
         let request = LandingRequest::new(LandPayload { resource, old, new }, method, parse_name(GATE), expires_at);
         let act = QueueAct::Request(Box::new(LandingRequest { asks_persons: true, ..request }));
         match self.act_on_queue(&agent_name(agent), act, rng).await? {
@@ -85,15 +84,25 @@ impl Workload {
 
     /// The person takes a request out of the queue.
     pub(crate) async fn remove_request(&self, id: Digest, rng: &mut Rng) -> Result<Acceptance, Refusal> {
-        self.act_on_queue(PERSON, QueueAct::End { request_id: id, cause: RequestEnd::Removed, refusal: None, remarks: vec![Text::lossy("no")] }, rng).await
+        self.act_on_queue(
+            PERSON,
+            QueueAct::End {
+                request_id: id,
+                cause: RequestEnd::Removed,
+                refusal: None,
+                remarks: vec![Text::lossy("no")],
+            },
+            rng,
+        )
+        .await
     }
 
     /// The person enrols another agent. This changes the organism, but does not void the approval of a review.
     pub(crate) async fn enrol_another_agent(self) {
         let mut rng = self.rng("another agent");
-        let agent = members::client(&self.stage.organism, 0, 1);
+        let agent = members::client(&self.context.organism, 0, 1);
         let next_step = |state: &Authority| match &state.governance {
-            Some(it) if it.subjects.contains_key(&agent.subject_id) => NextStep::Done,
+            Some(governance) if governance.subjects.contains_key(&agent.subject_id) => NextStep::Done,
             Some(_) => NextStep::Change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(agent.clone())))),
             None => NextStep::Wait,
         };
@@ -101,8 +110,8 @@ impl Workload {
     }
 
     /// Runs a service of the gate until its host is killed.
-    pub(crate) async fn carry_requests(self, name: &str) {
-        let rng = &mut self.rng(&format!("{name} since {}", self.stage.now_us()));
+    pub(crate) async fn drive_requests(self, name: &str) {
+        let rng = &mut self.rng(&format!("{name} since {}", self.context.now_us()));
         let (nodes, mut first_seen) = (self.nodes(Role::Gate, GATE, None), BTreeMap::new());
         while self.is_running() {
             sleep(POLL_INTERVAL).await;
@@ -114,14 +123,18 @@ impl Workload {
                         let contents_above_parent = own_work(&entry.request.land.new, above.as_ref());
                         QueueAct::List { request_id: entry.id, parent_commit: above, contents: contents_above_parent }
                     }
-                    QueueStep::Build { onto, .. } => self.build_entry(&entry, onto.unwrap_or_default(), None, rng).await,
+                    QueueStep::Build { onto, .. } => {
+                        self.build_entry(&entry, onto.unwrap_or_default(), None, rng).await
+                    }
                     QueueStep::BuildChild { onto, parent, .. } => {
                         self.build_entry(&entry, onto.unwrap_or_default(), Some(&parent.commit), rng).await
                     }
                     QueueStep::RequestCheck(_) | QueueStep::Freeze(_) | QueueStep::Drop(_) | QueueStep::End(_) => {
                         QueueAct::Advance { request_id: entry.id }
                     }
-                    QueueStep::Decision(intent) if waited(intent) > DECISION_WAIT => QueueAct::Retry { request_id: entry.id, intent },
+                    QueueStep::Decision(intent) if waited(intent) > DECISION_WAIT => {
+                        QueueAct::Retry { request_id: entry.id, intent }
+                    }
                     // The journal must refuse this retry, because the intent is committed.
                     QueueStep::Move(intent) if is_exact => QueueAct::Retry { request_id: entry.id, intent },
                     _ => continue,
@@ -140,7 +153,8 @@ impl Workload {
     /// For an exact request, it first sends two reports that the journal must refuse. The gate reports a different
     /// commit, and the agent reports the build in the gate's place.
     async fn build_entry(&self, entry: &QueuedRequest, onto: Bytes, parent: Option<&Bytes>, rng: &mut Rng) -> QueueAct {
-        let report = |result| QueueAct::Build { request_id: entry.id, build: CandidateBuild { onto: onto.clone(), result } };
+        let report =
+            |result| QueueAct::Build { request_id: entry.id, build: CandidateBuild { onto: onto.clone(), result } };
         let request = entry.requested();
         let mut result = build(&request, &onto);
         if let BuildResult::Commit { contents, .. } = &mut result {
@@ -174,7 +188,7 @@ impl Workload {
 
     /// Acts as a hostile leader: proposes the persons' decision without the verifiers' confirmations.
     async fn decide_unconfirmed(&self, intent: IntentDigest, rng: &mut Rng) {
-        if let Some(decision) = self.read_state(|it| self.stage.organism.decide_by_persons(it, intent, rng)) {
+        if let Some(decision) = self.read_state(|state| self.context.organism.decide_by_persons(state, intent, rng)) {
             self.propose_until_answered(decision).await;
         }
     }
@@ -185,8 +199,14 @@ impl Workload {
             PERSON => (Role::Client, ActorKind::Human),
             _ => (Role::Client, ActorKind::Agent),
         };
-        let (organism, payload) = (&self.stage.organism, act.to_canonical());
+        let (organism, payload) = (&self.context.organism, act.to_canonical());
         let sign = |now, key| organism.originate_as(name, kind, now, key, &payload);
-        self.submit_by(role, name, |now, key| RawCommand::Queue { envelope: sign(now, key), payload: Bytes(payload.clone()) }, rng).await
+        self.submit_by(
+            role,
+            name,
+            |now, key| RawCommand::Queue { envelope: sign(now, key), payload: Bytes(payload.clone()) },
+            rng,
+        )
+        .await
     }
 }

@@ -22,7 +22,7 @@ impl Workload {
 
     /// Persons reset every stop, and promote no agent.
     pub(crate) async fn reset_stops(self) {
-        let mut rng = self.rng(&format!("reset at {}", self.stage.now_us()));
+        let mut rng = self.rng(&format!("reset at {}", self.context.now_us()));
         self.change_until_done(|state| reset(state).unwrap_or(NextStep::Done), &mut rng).await;
     }
 
@@ -42,7 +42,7 @@ impl Workload {
     /// Proposes the mode POLICY_AUTONOMOUS. Returns true if the organism is not in that mode yet, and the journal
     /// refuses the proposal because the kernel forbids it.
     pub(crate) async fn stays_human_gated(self) -> bool {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let mut rng = self.rng("higher mode");
         let raise = Goal::Mode(Mode::PolicyAutonomous);
         let NextStep::Change(payload) = self.wait_for(|state| Some(raise.next_step(organism, state))).await else {
@@ -54,14 +54,14 @@ impl Workload {
 
     /// Confirms a quorum key in the present epoch, with the old verifiers' keys. The invariants check the result.
     pub(crate) async fn sign_as_old_verifiers(self) {
-        let confirmations = self.wait_for(|state| self.stage.organism.next_key(state)).await;
+        let confirmations = self.wait_for(|state| self.context.organism.next_key(state)).await;
         self.propose_until_answered(confirmations).await;
     }
 
     /// Signs an attempt at the pending stop, a RED and a test pulse in the present epoch, with the keys of the old
     /// sentinel and actuator. It submits them all, and the invariants check the result.
     pub(crate) async fn sign_as_old_stop_path(self) {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let mut rng = self.rng("old stop path");
         let build = |state: &Authority| {
             let latch = state.pending_latches().next()?.receipt.latch_epoch;
@@ -70,7 +70,7 @@ impl Workload {
             outbox.sign(&RedScope::Everything, state.clock.state_time, &mut rng);
             let prepare = organism.prepare_stop(&attempt, ACTUATOR);
             let store = RawCommand::StoreSafetyIntent(Box::new(attempt));
-            Some([store, prepare, outbox.segment()?, organism.prove_stop_path(state)])
+            Some([store, prepare, outbox.latch_command()?, organism.prove_stop_path(state)])
         };
         for command in self.wait_for(build).await {
             self.propose_until_answered(command).await;

@@ -1,6 +1,6 @@
 //! How simulated clients follow the roster, and how people change it.
 //!
-//! A receipt may be signed by the nodes of a later roster. To verify it, a client needs the *chain*: the receipts of
+//! A receipt may be signed by the nodes of a later roster. To verify it, a client needs the receipts of
 //! all changes of the roster, each of which proves the next roster from the previous one.
 
 use redlatch_base::Role;
@@ -12,7 +12,7 @@ use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{self, Receipt, VerifiedReceipt, verify_for};
 use redlatch_types::records::{
-    ActionPayload, AdmitPayload, ClientIdentity, Roster, RosterPayload, NodeSeat, SubjectPayload,
+    ActionPayload, AdmitPayload, ClientIdentity, NodeSeat, Roster, RosterPayload, SubjectPayload,
 };
 use redlatch_types::{Canonical, Digest, NodeId, RosterEpoch};
 
@@ -67,24 +67,24 @@ impl Workload {
 
     /// The newest roster that a running node has applied. If there is none, the first roster.
     pub(super) fn newest_roster(&self) -> Roster {
-        let applied = self.seats.iter().filter_map(|seat| {
-            let raft = seat.raft()?;
+        let applied = self.machines.iter().filter_map(|machine| {
+            let raft = machine.raft()?;
             raft.read(|state| Some(state.authority.governance.as_ref()?.roster.clone()))
         });
         let newest = applied.max_by_key(|roster| roster.roster_epoch);
-        newest.unwrap_or_else(|| self.stage.organism.genesis.roster.clone())
+        newest.unwrap_or_else(|| self.context.organism.genesis.roster.clone())
     }
 
     /// Changes the roster. It tries until the roster shows the change.
     pub async fn change_roster(&self, change: RosterPayload, rng: &mut Rng) {
         let next_step = |state: &Authority| match &state.governance {
-            Some(it) if contains_change(&it.roster, &change) => NextStep::Done,
+            Some(governance) if contains_change(&governance.roster, &change) => NextStep::Done,
             Some(_) => NextStep::Change(ActionPayload::RosterChange(Box::new(change.clone()))),
             None => NextStep::Wait,
         };
         self.change_until_done(next_step, rng).await;
         let what = format_args!("the roster has changed: {}", describe_change(&change));
-        self.stage.note(Who::World, what);
+        self.context.note(Who::World, what);
         self.count("roster changes");
     }
 
@@ -97,7 +97,7 @@ impl Workload {
             return false;
         }
         let next_step = |state: &Authority| match &state.governance {
-            Some(it) if it.subjects.contains_key(&name) => NextStep::Done,
+            Some(governance) if governance.subjects.contains_key(&name) => NextStep::Done,
             _ => NextStep::Change(change.clone()),
         };
         self.change_until_done(next_step, rng).await;
@@ -113,18 +113,18 @@ impl Workload {
         self.propose_until_answered(RawCommand::AdvanceRoster(Box::new(next))).await.is_some()
     }
 
-    /// Whether the chain may not reach the newest roster yet. Also true while any voter is down, because that voter
+    /// Whether the receipts may not reach the newest roster yet. Also true while any voter is down, because that voter
     /// might have applied a roster that is newer still.
-    pub(super) fn is_chain_behind(&self) -> bool {
+    pub(super) fn are_roster_receipts_behind(&self) -> bool {
         let newest = self.newest_roster();
         let runs = |node| {
-            let mut seats = self.seats.iter();
-            seats.any(|seat| seat.id == node && seat.raft().is_some())
+            let mut machines = self.machines.iter();
+            machines.any(|machine| machine.id == node && machine.raft().is_some())
         };
         let all_run = newest.voters().all(|node| runs(node.node_id.0));
-        let chain = self.chain();
+        let chain = self.roster_receipts();
         let proven_epoch = chain.last().and_then(|link| roster_epoch(&link.leaf));
-        let first_epoch = self.stage.organism.genesis.roster.roster_epoch;
+        let first_epoch = self.context.organism.genesis.roster.roster_epoch;
         !all_run || proven_epoch.unwrap_or(first_epoch) < newest.roster_epoch
     }
 
@@ -137,10 +137,10 @@ impl Workload {
     }
 
     fn verify_parsed(&self, receipt: &Receipt) -> Result<VerifiedReceipt, String> {
-        let organism = &self.stage.organism;
+        let organism = &self.context.organism;
         let under_first_roster = receipt::verify(receipt, &organism.nodes_policy());
         under_first_roster.or_else(|error| {
-            let rosters = self.chain();
+            let rosters = self.roster_receipts();
             let mut trust = TrustedRoster::of_genesis(&organism.genesis).map_err(|it| it.to_string())?;
             for link in rosters {
                 trust = trust.follow(&link, RequiredSigners::Nodes).map_err(|it| it.to_string())?;
@@ -152,9 +152,9 @@ impl Workload {
         })
     }
 
-    /// The longest chain of rosters that a running node shows.
-    fn chain(&self) -> Vec<Receipt> {
-        let running = self.seats.iter().filter_map(|seat| seat.raft());
+    /// The longest list of roster receipts that a running node shows.
+    fn roster_receipts(&self) -> Vec<Receipt> {
+        let running = self.machines.iter().filter_map(|machine| machine.raft());
         let chains = running.filter_map(|raft| raft.chain().ok());
         chains.max_by_key(Vec::len).unwrap_or_default()
     }
@@ -179,7 +179,7 @@ fn contains_change(roster: &Roster, change: &RosterPayload) -> bool {
         }
         RosterPayload::Builds(builds) => roster.builds == *builds,
         RosterPayload::Readmit { node_id: node, admission } => {
-            roster.node(*node).is_some_and(|it| it.admission.as_ref() == Some(admission))
+            roster.node(*node).is_some_and(|entry| entry.admission.as_ref() == Some(admission))
         }
         RosterPayload::Remove(node) => roster.node(*node).is_none(),
     }

@@ -1,10 +1,7 @@
 //! The workload of the scenario `runs`: workers and a reviewer that use the runner's real loop, with simulated
 //! programs.
 //!
-//! A *member* is a worker or reviewer of the mission. A *duty* is a job that the leader gives to a member, such as
-//! executing or reviewing a run. The *fallback* is the worker that takes over when the first worker is dead.
-//!
-//! The members also try what the journal must refuse: a second start, a second result, a landing without a review, and
+//! The workers also try what the journal must refuse: a second start, a second result, a landing without a review, and
 //! a reservation above the budget.
 
 use std::sync::Arc;
@@ -20,7 +17,7 @@ use redlatch_journal::mission::{NextAct, WorkerRun};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_runner::pull::{Pull, Worker};
+use redlatch_runner::job_loop::{Pull, Worker};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::*;
@@ -32,7 +29,7 @@ use super::people::RETRY_PAUSE;
 use super::{Candidate, Workload, activate};
 use crate::goals::NextStep;
 use crate::human_decisions::Basis;
-use crate::mission_acts::{ObservedMissionAct, contract};
+use crate::mission_acts::{NextMissionCommand, contract};
 use crate::organism::{Organism, agent_name, agent_number};
 use crate::seed::Rng;
 use crate::world::World;
@@ -42,7 +39,7 @@ pub(crate) const MISSION: MissionNumber = MissionNumber(1);
 /// The agent that orders the work.
 const PRINCIPAL: u64 = 1;
 pub(crate) const WORKER: u64 = 2;
-pub(crate) const FALLBACK: u64 = 3;
+pub(crate) const SECOND_WORKER: u64 = 3;
 pub(crate) const REVIEWER: u64 = 4;
 /// The minimum time that each duty takes. So each phase of a run also lasts at least this long.
 const DUTY_TIME: Duration = Duration::from_secs(1);
@@ -54,13 +51,13 @@ const REVISED_ATTEMPT: u64 = 4;
 const BUDGET: u64 = 100;
 
 /// One process of a worker or reviewer.
-struct Member {
+struct WorkerOrReviewer {
     load: Workload,
     agent: u64,
     nodes: Nodes,
 }
 
-impl Worker for Member {
+impl Worker for WorkerOrReviewer {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
         Box::pin(async { self.nodes.clone() })
     }
@@ -82,7 +79,7 @@ impl Worker for Member {
     }
 }
 
-impl Member {
+impl WorkerOrReviewer {
     /// Performs a duty. `None` means that the duty is not done, and the leader then gives it out again.
     async fn perform(&self, duty: v1::Duty, rng: &mut Rng) -> Option<()> {
         let (load, agent, id) = (&self.load, self.agent, Digest(duty.id.try_into().ok()?));
@@ -117,7 +114,9 @@ impl Member {
             DutyKind::Land => load.propose_run(agent, &run?, rng).await,
             DutyKind::Clean => load.report(agent, id, RunAct::Clean, rng).await,
             DutyKind::TakeOver => load.report(agent, id, RunAct::TakeOver(mission.agent), rng).await,
-            DutyKind::Complete => load.act(agent, mission.event_number, MissionAct::Complete { carry_forward: Vec::new() }, rng).await,
+            DutyKind::Complete => {
+                load.act(agent, mission.event_number, MissionAct::Complete { carry_forward: Vec::new() }, rng).await
+            }
             DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose | DutyKind::Claim | DutyKind::Prepare => None,
         }
     }
@@ -141,7 +140,7 @@ impl Member {
             let lost = RunAct::Fail { end: RunEnd::Lost, debrief: Debrief::default() };
             return load.report(agent, run.id, lost, rng).await;
         }
-        let head = load.read_state(|it| Some(it.tip_of(&branch()).cloned()))?;
+        let head = load.read_state(|state| Some(state.tip_of(&branch()).cloned()))?;
         let start = RunAct::Start { base: head.unwrap_or(Bytes(vec![1; 20])) };
         load.report(agent, run.id, start.clone(), rng).await?;
         load.report(agent, run.id, start, rng).await;
@@ -166,9 +165,10 @@ impl Workload {
     }
 
     /// Starts a process of a worker or reviewer. Aborting the task kills it.
-    pub(crate) fn start_member(&self, agent: u64, instance: Digest) -> JoinHandle<()> {
-        let member = Member { load: self.clone(), agent, nodes: self.nodes(Role::Client, &agent_name(agent), None) };
-        spawn(Pull::new(Arc::new(member), 2, instance, &Diagnostics::default()).run())
+    pub(crate) fn start_worker_or_reviewer(&self, agent: u64, instance: Digest) -> JoinHandle<()> {
+        let process =
+            WorkerOrReviewer { load: self.clone(), agent, nodes: self.nodes(Role::Client, &agent_name(agent), None) };
+        spawn(Pull::new(Arc::new(process), 2, instance, &Diagnostics::default()).run())
     }
 
     /// People ratify the block, with `path` as its boundary. Every simulated commit counts as touching the block.
@@ -226,15 +226,15 @@ impl Workload {
         let land = run.landing()?;
         let (version, mut evidence) = self.read_state(|state| {
             let check_jobs = state.checks.values().filter(|it| it.request.land == land);
-            let evidence = check_jobs.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest()));
+            let evidence = check_jobs.filter_map(|job| Some(job.result.as_ref()?.receipt.evidence_digest()));
             let version = state.resources.get(&land.resource.id()).map_or(0, |it| it.store_version);
             let is_proposed = state.mission(MISSION)?.path.last()?.landing.is_some();
             (!is_proposed).then(|| (version, Vec::from_iter(evidence)))
         })?;
         evidence.sort();
-        let change = |it: &mut ActionProposal| {
-            (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), evidence.clone());
-            (it.expected_store_version, it.mission_id) = (version, Some(MISSION.id()));
+        let change = |proposal: &mut ActionProposal| {
+            (proposal.payload, proposal.evidence) = (ActionPayload::Land(land.clone()), evidence.clone());
+            (proposal.expected_store_version, proposal.mission_id) = (version, Some(MISSION.id()));
         };
         self.freeze_changed(agent, change, rng).await.ok().map(drop)
     }
@@ -244,9 +244,9 @@ impl Workload {
     }
 
     /// `None` if the journal refuses the act.
-    pub(super) async fn act(&self, agent: u64, head: u64, act: MissionAct, rng: &mut Rng) -> Option<()> {
-        let (organism, name) = (&self.stage.organism, agent_name(agent));
-        let payload = MissionCommand { mission: MISSION, event_number: head, act }.to_canonical();
+    pub(super) async fn act(&self, agent: u64, event_number: u64, act: MissionAct, rng: &mut Rng) -> Option<()> {
+        let (organism, name) = (&self.context.organism, agent_name(agent));
+        let payload = MissionCommand { mission: MISSION, event_number, act }.to_canonical();
         let command = |now, key| {
             let signed = organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
             RawCommand::Mission { envelope: signed, payload: Bytes(payload.clone()) }
@@ -260,7 +260,7 @@ async fn decide(load: Workload) {
     let mut rng = load.rng("decisions about runs");
     while load.is_running() {
         sleep(RETRY_PAUSE).await;
-        if let Some(command) = load.read_state(|it| next_decision(&load.stage.organism, it, &mut rng)) {
+        if let Some(command) = load.read_state(|state| next_decision(&load.context.organism, state, &mut rng)) {
             load.propose_until_answered(command).await;
         }
     }
@@ -270,7 +270,7 @@ async fn decide(load: Workload) {
 /// waits to be readied, confirmed or judged. Otherwise it is the next step of the mission's current landing.
 fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Option<RawCommand> {
     if let NextAct::Ready | NextAct::Confirm | NextAct::Judge = state.mission_next_act(MISSION)?
-        && let ObservedMissionAct::Send(command) = organism.next_mission_act(state, 0, rng)?
+        && let NextMissionCommand::Send(command) = organism.next_mission_command(state, 0, rng)?
     {
         return Some(command);
     }
@@ -299,7 +299,11 @@ pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewAnswer {
 }
 
 pub(super) fn review(run: &WorkerRun, verdict: ReviewVerdict) -> Option<RunAct> {
-    Some(RunAct::Review { commit: run.commit.clone()?, packet_digest: run.packet.as_ref()?.digest(), answer: review_with(verdict) })
+    Some(RunAct::Review {
+        commit: run.commit.clone()?,
+        packet_digest: run.packet.as_ref()?.digest(),
+        answer: review_with(verdict),
+    })
 }
 
 pub(super) fn branch() -> GitRef {
@@ -316,7 +320,7 @@ pub(super) fn brief(steps: usize) -> MissionBrief {
     step.task = Some(LongText::lossy("simulated"));
     step.terms.work = Some(Box::new(WorkTerms {
         branch: branch(),
-        workers: vec![subject(WORKER), subject(FALLBACK)],
+        workers: vec![subject(WORKER), subject(SECOND_WORKER)],
         reviewers: vec![subject(REVIEWER)],
         checks: vec![check().name],
         paths: vec![Text::lossy("**")],

@@ -1,6 +1,5 @@
 //! Stands in for the sentinel in a world without the real parties. It signs REDs, and sends each RED to every node
-//! until it is latched. The REDs form a chain, and a *segment* is one command with all REDs that are not acknowledged
-//! yet. The stand-in also sends the test pulses.
+//! until it is latched. The stand-in also sends the test pulses.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -28,7 +27,7 @@ const DELIVERY_DEADLINE: Duration = Duration::from_secs(3);
 pub(super) async fn keep_stop_path_proven(load: Workload) {
     let due_proof = |state: &Authority| {
         let age = state.stop_path_age_ms(state.clock.state_time)?;
-        (age >= PROOF_TEST_EVERY_MS).then(|| load.stage.organism.prove_stop_path(state))
+        (age >= PROOF_TEST_EVERY_MS).then(|| load.context.organism.prove_stop_path(state))
     };
     while load.is_running() {
         if let Some(proof) = load.read_state(due_proof) {
@@ -41,7 +40,7 @@ pub(super) async fn keep_stop_path_proven(load: Workload) {
 /// Signs the planned REDs, one after another.
 pub(super) async fn run(load: Workload, plan: Plan) {
     let mut rng = load.rng("sentinel");
-    let mut outbox = load.stage.organism.outbox();
+    let mut outbox = load.context.organism.outbox();
     for _ in 0..plan.reds {
         sleep(Duration::from_millis(rng.between(500, plan.red_pause_ms))).await;
         while load.is_running() && !load.shared.quorum_has_key.load(Ordering::Relaxed) {
@@ -58,7 +57,7 @@ pub(super) async fn run(load: Workload, plan: Plan) {
 /// Signs the ordered REDs, one after another, once the quorum has its key.
 pub(super) async fn raise_ordered_reds(load: Workload) {
     let mut rng = load.rng("sentinel");
-    let mut outbox = load.stage.organism.outbox();
+    let mut outbox = load.context.organism.outbox();
     while load.is_running() {
         let has_key = load.shared.quorum_has_key.load(Ordering::Relaxed);
         let ordered = has_key.then(|| load.lock().ordered.pop_front()).flatten();
@@ -81,7 +80,7 @@ fn red_scope(load: &Workload, rng: &mut Rng) -> RedScope {
     }
 }
 
-/// Signs one RED, and keeps sending the outbox's segment until the RED is latched. `only_node` restricts the delivery
+/// Signs one RED, and keeps sending the outbox's REDs until the RED is latched. `only_node` restricts the delivery
 /// to one node.
 pub async fn sign_and_deliver_red(
     load: &Workload,
@@ -99,41 +98,41 @@ pub async fn sign_and_deliver_red(
 pub async fn reds(load: &Workload, outbox: &mut Outbox, scopes: Vec<RedScope>, only_node: Option<u64>, rng: &mut Rng) {
     for scope in scopes {
         let record = outbox.sign(&scope, now_unix_ms(), rng);
-        load.stage.note(Who::Sentinel, format_args!("signs a RED on {scope:?}"));
-        load.stage.history().promises.reds.push(RedSent { record, scope });
+        load.context.note(Who::Sentinel, format_args!("signs a RED on {scope:?}"));
+        load.context.observed().promises.reds.push(RedSent { record, scope });
         load.lock().reds_waiting += 1;
     }
     let roster = load.newest_roster();
     let nodes = roster.nodes.iter().map(|node| node.node_id.0);
     let targets = nodes.filter(|node| only_node.is_none_or(|only| only == *node));
     let node_clients: Vec<Nodes> = targets.map(|node| load.nodes(Role::Sentinel, "sentinel", Some(node))).collect();
-    while let Some(segment) = outbox.segment() {
+    while let Some(command) = outbox.latch_command() {
         let count = outbox.waiting();
-        if deliver(load, &node_clients, segment.to_canonical()).await {
-            let at_us = load.stage.now_us();
+        if deliver(load, &node_clients, command.to_canonical()).await {
+            let at_us = load.context.now_us();
             for record in outbox.acknowledge(count) {
-                let mut history = load.stage.history();
-                history.promises.acknowledge(at_us, Promised::Latched(record), None);
-                drop(history);
+                let mut observed = load.context.observed();
+                observed.promises.acknowledge(at_us, Promised::Latched(record), None);
+                drop(observed);
                 load.count("latched");
                 load.lock().reds_waiting -= 1;
             }
-            load.stage.note(Who::Sentinel, "learns of the latch");
+            load.context.note(Who::Sentinel, "learns of the latch");
         } else {
             sleep(Duration::from_millis(150)).await;
         }
     }
 }
 
-/// Sends a segment to every node at once. Returns true as soon as one node reports the latch.
-async fn deliver(load: &Workload, node_clients: &[Nodes], segment: Vec<u8>) -> bool {
+/// Sends the command to every node at once. Returns true as soon as one node reports the latch.
+async fn deliver(load: &Workload, node_clients: &[Nodes], command: Vec<u8>) -> bool {
     let (sender, mut answers) = tokio::sync::mpsc::unbounded_channel();
     for node_client in node_clients {
-        let (node_client, segment) = (node_client.clone(), segment.clone());
+        let (node_client, command) = (node_client.clone(), command.clone());
         let (sender, load) = (sender.clone(), load.clone());
         // Each delivery continues by itself, because a slow node must get the RED as well.
         spawn(async move {
-            let answer = node_client.submit(&segment, &Retry::SameAnswer, DELIVERY_DEADLINE, Duration::ZERO).await;
+            let answer = node_client.submit(&command, &Retry::SameAnswer, DELIVERY_DEADLINE, Duration::ZERO).await;
             let latched = match answer {
                 Ok(submitted) => matches!(submitted.accepted(), Ok(Acceptance::Latched(_))),
                 Err(error) => {

@@ -12,7 +12,7 @@ use redlatch_base::world::{now_unix_ms, sleep};
 use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::development::{DevParties, genesis_at};
 use redlatch_kit::{ROOT, key, node_key, production};
-use redlatch_link::founding::{FoundingNode, ConsentingParty};
+use redlatch_link::founding::{ConsentingParty, FoundingNode};
 use redlatch_model::settings::{DiskLimits, NodeSigningKeys, Timing};
 use redlatch_node::{NodeParts, NodeProcess};
 use redlatch_proto::answer::NoAnswer;
