@@ -1,7 +1,7 @@
 //! The routes of the console's pages. Most pages have two routes: one for the whole page, and one under `/live` for the
 //! parts that change, which the page's script polls.
 //!
-//! Pages only read. The routes that change something are in the crate's top-level modules `decision`, `mark`,
+//! Pages only read. The routes that change something are in the crate's top-level modules `decision`, `error_report`,
 //! `mission_decision`, `queue`, `reopen` and `stop`.
 
 mod actions;

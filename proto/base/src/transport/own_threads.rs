@@ -68,7 +68,7 @@ mod tests {
         let (held, dropped) = oneshot::channel::<()>();
         let mut running = Box::pin(run(async move {
             let _held = held;
-            connection_limiter::<()>().await;
+            pending::<()>().await;
         }));
         assert!((&mut running).now_or_never().is_none());
         drop(running);

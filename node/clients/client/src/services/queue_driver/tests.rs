@@ -188,7 +188,7 @@ fn reads_the_head_of_exactly_the_named_ref() {
     let it = History::new(ObjectFormat::Sha1);
     it.run(&["branch", "topic/a"]);
     let gated = GatedRepository { git: it.git.clone(), forge: None, pull_requests: None, mover: None };
-    let head = |name| gated.head(&Text::lossy(name)).expect("git runs");
+    let head = |name| gated.tip(&Text::lossy(name)).expect("git runs");
     assert_eq!([head("refs/heads/topic/a"), head("HEAD")], [it.root.clone(), it.root.clone()]);
     assert_eq!(head("refs/heads/topic"), Bytes::default());
 }

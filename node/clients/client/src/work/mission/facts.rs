@@ -237,7 +237,7 @@ impl MissionFacts {
             return Ok(false);
         }
         let opened = self.events.iter().find(|it| it.change == MissionChange::Opened);
-        let Some(MissionEventRecord { event_number: event_number, .. }) = opened else {
+        let Some(MissionEventRecord { event_number, .. }) = opened else {
             return Ok(false);
         };
         Ok(fetch_proven(client, self.number, *event_number).await?.change == MissionChange::Opened)
