@@ -22,7 +22,7 @@ use redlatch_brain_model::garden::Survey;
 use redlatch_brain_model::job::Jobs;
 use redlatch_brain_model::{BrainAnswer, Context, Impact, Limit, LimitKind, North, Request, Seek};
 use redlatch_client::{Client, Failure, environment, escape};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use serde::Serialize;
 
 use crate::local::{self, CloneWithCache};
@@ -49,7 +49,7 @@ struct BrainCommandLine {
     #[command(flatten)]
     source: RepositoryOptions,
     #[command(flatten)]
-    common: Common,
+    common: CommonOptions,
     #[command(subcommand)]
     command: BrainCommand,
 }
@@ -141,7 +141,7 @@ enum BrainCommand {
     Serve,
 }
 
-/// Wraps any serializable value, so that `Common::print` accepts it.
+/// Wraps any serializable value, so that `CommonOptions::print` accepts it.
 #[derive(Serialize)]
 struct AsJson<T>(T);
 
@@ -166,7 +166,7 @@ pub fn main() -> ExitCode {
     run(&source, &common, command).map_or_else(|failure| common.report(&failure), ExitCode::from)
 }
 
-fn run(source: &RepositoryOptions, common: &Common, command: BrainCommand) -> Done {
+fn run(source: &RepositoryOptions, common: &CommonOptions, command: BrainCommand) -> ExitResult {
     let open = || CloneWithCache::open(&source.repo, source.cache.as_deref());
     // `ask` is the command for other programs, which send their request as JSON.
     let is_caller_a_program = matches!(command, BrainCommand::Ask);
@@ -254,7 +254,7 @@ fn read_request() -> Result<Request, Failure> {
 /// For a human, it converts the paths in the suggested next query back, so that they work in that folder.
 fn ask_from_folder(
     source: &RepositoryOptions,
-    common: &Common,
+    common: &CommonOptions,
     mut request: Request,
     is_caller_a_program: bool,
 ) -> Result<BrainAnswer, Failure> {
@@ -272,7 +272,7 @@ fn ask_from_folder(
 
 /// Gets the answer from the service if the configuration has one, and otherwise from the clone. The clone also answers
 /// with `--local` or `--at`, and for the impact of a range of commits.
-fn ask(source: &RepositoryOptions, common: &Common, request: Request) -> Result<BrainAnswer, Failure> {
+fn ask(source: &RepositoryOptions, common: &CommonOptions, request: Request) -> Result<BrainAnswer, Failure> {
     let ask_clone = |request: &Request, subject: Option<&str>, organism: OrganismFacts| {
         if matches!(request, Request::Jobs(_)) {
             let hint = "name your organism with --dir or --config, and leave out --local and --at";

@@ -173,7 +173,7 @@ fn open_current(path: &Path, repository: &IndexedRepository, plan: &IngestPlan<'
     let snapshot = Snapshot::open(path).ok()?;
     let is_current = snapshot.commit() == plan.commit
         && snapshot.patterns() == plan.paths.patterns()
-        && snapshot.has_providers_of(plan.extractor)
+        && snapshot.matches_parsers_of(plan.extractor)
         && (repository.is_shallow() || !snapshot.is_shallow() || repository.is_treeless());
     is_current.then_some(snapshot)
 }

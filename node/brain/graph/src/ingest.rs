@@ -31,7 +31,7 @@ use crate::error::Error;
 use crate::git::{CommitEntry, EntryMode, IndexedRepository, ObjectId};
 use crate::kinds;
 use crate::pages::{SnapshotPage, SnapshotPages};
-use crate::snapshot::{self, BUCKETS, Content, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, File, Head, LINK_GROUP, Snapshot};
+use crate::snapshot::{self, BUCKETS, IndexedContent, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, CommittedFile, SnapshotHeader, LINK_GROUP, Snapshot};
 use crate::words::Splitter;
 
 /// The most files of one commit.
@@ -125,7 +125,7 @@ pub fn threads() -> usize {
 pub fn ingest(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<IngestOutput, Error> {
     let IngestOutput { snapshot, mut timing } = build(repository, plan)?;
     // Measure a calibration only if the history has a base commit, and `build` could not inherit one.
-    let Some(base) = snapshot.head.base.filter(|_| inherited_calibration(plan, snapshot.head.base).is_none()) else {
+    let Some(base) = snapshot.header.base.filter(|_| inherited_calibration(plan, snapshot.header.base).is_none()) else {
         return Ok(IngestOutput { snapshot, timing });
     };
     let began = Instant::now();
@@ -137,7 +137,7 @@ pub fn ingest(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<I
     // Store the calibration by replacing the first page.
     let mut pages: Vec<_> =
         (0..snapshot.pages.count()).map(|it| snapshot.pages.read_unverified(it)).collect::<Result<_, _>>()?;
-    pages[0] = SnapshotPage::of(&Head { calibration, ..snapshot.head });
+    pages[0] = SnapshotPage::of(&SnapshotHeader { calibration, ..snapshot.header });
     timing.history += began.elapsed();
     Ok(IngestOutput { snapshot: Snapshot::of_pages(SnapshotPages::join(&pages)?)?, timing })
 }
@@ -145,8 +145,8 @@ pub fn ingest(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<I
 /// The previous snapshot's calibration, if measuring at `base` would give the same.
 fn inherited_calibration(plan: &IngestPlan<'_>, base: Option<CalibrationBase>) -> Option<Calibration> {
     let previous =
-        plan.previous.filter(|snapshot| snapshot.head.base == base && snapshot.patterns() == plan.paths.patterns())?;
-    previous.has_providers_of(plan.extractor).then_some(previous.head.calibration)
+        plan.previous.filter(|snapshot| snapshot.header.base == base && snapshot.patterns() == plan.paths.patterns())?;
+    previous.matches_parsers_of(plan.extractor).then_some(previous.header.calibration)
 }
 
 /// Like [`ingest`], but measures no calibration.
@@ -160,9 +160,9 @@ fn build(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<Ingest
             entries.len()
         )));
     }
-    let providers = parser_versions(&entries, plan.extractor);
+    let parser_versions = parser_versions(&entries, plan.extractor);
     let CommitFiles { files, pages: file_pages, is_new } = read_files(repository, plan, &entries)?;
-    let contents: Vec<Content<'_>> =
+    let contents: Vec<IndexedContent<'_>> =
         file_pages.iter().map(|it| minicbor::decode(&it.bytes)).collect::<Result<_, _>>()?;
     let index = build_index(&files, &contents, &is_new, plan.previous)?;
 
@@ -182,16 +182,16 @@ fn build(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<Ingest
     let history_pages = history::read(repository, plan, &files)?;
     let history = reading.elapsed();
 
-    let head = Head {
+    let header = SnapshotHeader {
         commit: plan.commit,
         patterns: plan.paths.patterns.clone(),
         is_shallow: history_pages.is_shallow,
-        providers,
+        parser_versions,
         files,
         base: history_pages.base,
         calibration: inherited_calibration(plan, history_pages.base).unwrap_or_default(),
     };
-    let mut pages = vec![SnapshotPage::of(&head), history_pages.commits, history_pages.changes];
+    let mut pages = vec![SnapshotPage::of(&header), history_pages.commits, history_pages.changes];
     pages.extend(index.into_iter().chain(file_pages).chain(links));
     let snapshot = Snapshot::of_pages(SnapshotPages::join(&pages)?)?;
     let parsed = is_new.iter().filter(|it| **it).count();
@@ -209,7 +209,7 @@ fn parser_versions(entries: &[CommitEntry], extractor: &dyn Extractor) -> Vec<(S
 }
 
 struct FileWithPage<'a> {
-    file: File,
+    file: CommittedFile,
     page: SnapshotPage<'a>,
 }
 
@@ -224,13 +224,13 @@ fn reuse<'a>(plan: &IngestPlan<'a>, entry: &CommitEntry) -> Result<Option<FileWi
         return Ok(None);
     }
     let page = previous.pages.read_unverified(FIRST_FILE_PAGE + id)?;
-    let is_same = minicbor::decode::<Content<'_>>(&page.bytes)?.provider == plan.extractor.provider(&entry.path);
+    let is_same = minicbor::decode::<IndexedContent<'_>>(&page.bytes)?.parser == plan.extractor.provider(&entry.path);
     Ok(is_same.then(|| FileWithPage { file: file.clone(), page }))
 }
 
 /// The files of a commit, as three lists in the same order.
 struct CommitFiles<'a> {
-    files: Vec<File>,
+    files: Vec<CommittedFile>,
     pages: Vec<SnapshotPage<'a>>,
     /// Whether the file was read anew instead of reused.
     is_new: Vec<bool>,
@@ -259,8 +259,8 @@ fn read_files<'a>(
 
 /// The pages of the word index. A segment with the same files as before is copied.
 fn build_index<'a>(
-    files: &[File],
-    contents: &[Content<'_>],
+    files: &[CommittedFile],
+    contents: &[IndexedContent<'_>],
     is_new: &[bool],
     previous: Option<&'a Snapshot>,
 ) -> Result<Vec<SnapshotPage<'a>>, Error> {

@@ -14,4 +14,4 @@ mod tests;
 pub use impact::{RevisionRange, commits_of};
 
 use crate::rank;
-pub use crate::rank::Weights;
+pub use crate::rank::RankingWeights;

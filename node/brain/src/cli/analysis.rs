@@ -16,7 +16,7 @@ use redlatch_brain_graph::{self as graph, IndexedRepository, ObjectId};
 use redlatch_brain_model::report::{self, BlockReport, CitationFault, CitationReport, DriftKind};
 use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_client::{Failure, escape};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use serde::Deserialize;
 
 use super::{AsJson, RepositoryOptions, parsers};
@@ -179,7 +179,7 @@ fn failure(error: graph::Error) -> Failure {
 }
 
 impl BenchOptions {
-    pub(super) fn run(self, source: &RepositoryOptions, common: &Common) -> Done {
+    pub(super) fn run(self, source: &RepositoryOptions, common: &CommonOptions) -> ExitResult {
         let open_clone = || BenchClone::open(&source.repo, source.at.as_deref());
         if self.part.is_some() && (!self.clones.is_empty() || self.unrelated.is_some() || self.against.is_some()) {
             return Err(Failure::new(ExitCode::Usage, "`speed` and `digests` take no CLONE, --unrelated or --against")

@@ -16,7 +16,7 @@ use crate::error::Error;
 
 use crate::ingest::PermittedPaths;
 use crate::kinds::FileRole;
-use crate::query::Weights;
+use crate::query::RankingWeights;
 use crate::snapshot::{self, FileId, Snapshot};
 use crate::view::View;
 use crate::words;
@@ -149,13 +149,13 @@ impl TaskScorer<'_> {
     }
 
     /// The source files that rank highest for `words` under `weights`.
-    fn best_sources(&self, words: &str, weights: &Weights) -> Result<Vec<String>, Error> {
+    fn best_sources(&self, words: &str, weights: &RankingWeights) -> Result<Vec<String>, Error> {
         Ok(self.first_sources(self.view.ranking(words, weights)?, SEEK_FILES as usize))
     }
 
     fn ask_seek(&self, question: QuestionKind, words: &str, expected: &[String]) -> Result<QualitySample, Error> {
         let answer = self.view.seek(&Seek { words: words.to_owned(), limit: Some(SEEK_FILES) })?;
-        let found = self.best_sources(words, &Weights::MIXED)?;
+        let found = self.best_sources(words, &RankingWeights::MIXED)?;
         let is_right = match answer.verdict {
             Confidence::Abstain => expected.is_empty(),
             Confidence::Act | Confidence::Verify => found.iter().any(|it| expected.contains(it)),
@@ -180,7 +180,7 @@ impl TaskScorer<'_> {
     /// Asks `seek` with the task's subject, and adds the scores of BM25 and ripgrep.
     fn ask_subject(&self) -> Result<QualitySample, Error> {
         let BenchTask { subject, modified, .. } = self.task;
-        let is_bm25_right = self.best_sources(subject, &Weights::BM25)?.iter().any(|it| modified.contains(it));
+        let is_bm25_right = self.best_sources(subject, &RankingWeights::BM25)?.iter().any(|it| modified.contains(it));
         let is_ripgrep_right = self
             .ripgrep
             .ranking(subject)?
@@ -218,7 +218,7 @@ impl TaskScorer<'_> {
         let Some(file) = self.view.snapshot.find(&input).filter(|_| !expected.is_empty()) else {
             return Ok(None);
         };
-        let by_history = self.first_sources(self.view.related(file, &Weights::CO_CHANGE)?, IMPACT_FILES);
+        let by_history = self.first_sources(self.view.related(file, &RankingWeights::CO_CHANGE)?, IMPACT_FILES);
         let recall =
             |found: &[String]| expected.iter().filter(|it| found.contains(it)).count() as f64 / expected.len() as f64;
         // Score only the hits of a default answer. That answer lists tests first, so sort the hits by score.

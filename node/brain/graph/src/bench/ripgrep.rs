@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::error::Error;
 use crate::git::{Blob, IndexedRepository, ObjectId};
-use crate::snapshot::File;
+use crate::snapshot::CommittedFile;
 use crate::words;
 
 /// Words that are left out of a search, because a person would not search for them. Words of one or two letters are
@@ -50,7 +50,7 @@ impl Ripgrep {
     pub(super) fn copy<'a>(
         &mut self,
         repository: &IndexedRepository,
-        files: impl Iterator<Item = &'a File>,
+        files: impl Iterator<Item = &'a CommittedFile>,
     ) -> Result<(), Error> {
         let mut previous_copies = std::mem::take(&mut self.copies);
         for file in files {

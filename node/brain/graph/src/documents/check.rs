@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::git::ObjectId;
 use crate::kinds::{self, FileRole, Language};
 use crate::snapshot::FileId;
-use crate::view::{Place, View, lines_of};
+use crate::view::{CodeLocation, View, lines_of};
 use crate::words;
 
 pub(super) enum CitationValidity {
@@ -202,7 +202,7 @@ impl<'a> CitationChecker<'a> {
     }
 
     fn ambiguous(&self, cited: &str, files: &[FileId]) -> CitationValidity {
-        let locations: Vec<Place> = files.iter().copied().map(Place::whole).collect();
+        let locations: Vec<CodeLocation> = files.iter().copied().map(CodeLocation::whole).collect();
         CitationValidity::Invalid { state: Ambiguous, reason: self.view.ambiguity(cited, &locations) }
     }
 

@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::git::{Blob, CommitEntry, EntryMode, IndexedRepository};
 use crate::kinds::FileRole;
 use crate::pages::SnapshotPage;
-use crate::snapshot::{BUCKETS, Content, Field, File, SEGMENTS, slot};
+use crate::snapshot::{BUCKETS, IndexedContent, IndexField, CommittedFile, SEGMENTS, slot};
 use crate::words::{self, Splitter, identifiers};
 
 /// The parser that is recorded for a symbolic link, a submodule or a missing blob. It matches no real parser, so
@@ -52,7 +52,7 @@ pub(super) fn read(
         "".into()
     };
     let ContentPage { page, term_count } = content_page(provider, &extraction, &text, splitter);
-    let file = File {
+    let file = CommittedFile {
         path: entry.path.clone(),
         blob: entry.blob,
         outcome: extraction.outcome,
@@ -84,22 +84,21 @@ fn content_page(provider: &str, extraction: &Extraction, text: &str, splitter: &
 
     let mut keys = String::new();
     let mut add =
-        |field: Field, term: &str, count: u32| writeln!(keys, "{}{term} {count}", field.prefix()).unwrap_or_default();
+        |field: IndexField, term: &str, count: u32| writeln!(keys, "{}{term} {count}", field.prefix()).unwrap_or_default();
     let mut term_count = 0_u32;
     for (term, count) in splitter.count(identifiers(text)) {
-        add(Field::Text, term, count);
+        add(IndexField::Text, term, count);
         term_count = term_count.saturating_add(count);
     }
     for (term, count) in splitter.count(symbols.iter().flat_map(|it| identifiers(&it.name))) {
-        add(Field::Names, term, count);
+        add(IndexField::Names, term, count);
     }
     for name in defines.lines().map(words::fold).collect::<BTreeSet<_>>() {
-        add(Field::Defines, &name, 1);
+        add(IndexField::Defines, &name, 1);
     }
-    uses.lines().for_each(|name| add(Field::Uses, name, 1));
+    uses.lines().for_each(|name| add(IndexField::Uses, name, 1));
 
-    let page = SnapshotPage::of(&Content {
-        provider,
+    let page = SnapshotPage::of(&IndexedContent { parser: provider,
         keys: &keys,
         defines: &defines,
         uses: &uses,
@@ -113,14 +112,14 @@ fn content_page(provider: &str, extraction: &Extraction, text: &str, splitter: &
 /// Builds the pages of one segment, one for each bucket. A page lists its keys in sorted order. After each key comes a
 /// pair for every file that has the key: the file's position in the segment, and how often the key occurs there.
 pub(super) fn segment_pages<'a>(
-    files: impl Iterator<Item = (&'a File, &'a Content<'a>)>,
+    files: impl Iterator<Item = (&'a CommittedFile, &'a IndexedContent<'a>)>,
     splitter: &mut Splitter,
 ) -> Vec<SnapshotPage<'static>> {
     let mut keys_by_file = Vec::new();
     for (file, content) in files {
         let terms = splitter.count(identifiers(&file.path));
         let path_keys: String =
-            terms.iter().map(|(term, count)| format!("{}{term} {count}\n", Field::Path.prefix())).collect();
+            terms.iter().map(|(term, count)| format!("{}{term} {count}\n", IndexField::Path.prefix())).collect();
         keys_by_file.push((path_keys, content.keys));
     }
     let mut postings = FxHashMap::<&str, Vec<u8>>::default();

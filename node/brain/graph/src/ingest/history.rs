@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::git::{CommitPair, IndexedRepository, ObjectId, PathDifference};
 use crate::kinds::file_name;
 use crate::pages::SnapshotPage;
-use crate::snapshot::{COMMITS_PAGE, Change, File, FileId, Snapshot};
+use crate::snapshot::{COMMITS_PAGE, PastChange, CommittedFile, FileId, Snapshot};
 use crate::words;
 
 /// How many commits a snapshot reads.
@@ -114,7 +114,7 @@ fn linear_commits_since(
 pub(super) fn read(
     repository: &IndexedRepository,
     plan: &IngestPlan<'_>,
-    files: &[File],
+    files: &[CommittedFile],
 ) -> Result<HistoryPages, Error> {
     let previous = plan.previous.filter(|snapshot| snapshot.patterns() == plan.paths.patterns());
     let (mut older, new_commits) = match previous {
@@ -211,13 +211,13 @@ fn moves_by<'a, K: Hash + Eq>(
 
 /// Converts each commit's paths into the ids of the snapshot's files, and follows moves. A commit is left out if none
 /// of its files still exists.
-fn to_changes(commits: &[StoredCommit], files: &[File]) -> Vec<Change> {
+fn to_changes(commits: &[StoredCommit], files: &[CommittedFile]) -> Vec<PastChange> {
     let mut ids: FxHashMap<&str, FileId> = files.iter().enumerate().map(|(id, it)| (it.path.as_str(), id)).collect();
     let mut changes = Vec::new();
     for (position, commit) in commits.iter().enumerate() {
         let files: BTreeSet<FileId> = commit.paths.iter().filter_map(|it| ids.get(it.as_str()).copied()).collect();
         if !files.is_empty() {
-            changes.push(Change { terms: commit.terms.clone(), files: Vec::from_iter(files), position });
+            changes.push(PastChange { terms: commit.terms.clone(), files: Vec::from_iter(files), position });
         }
         for (old, new) in &commit.moves {
             if let Some(id) = ids.get(new.as_str()).copied() {

@@ -17,8 +17,8 @@ use crate::calibration::{Calibration, ReplayOutcome, SHORT_HISTORY};
 use crate::error::Error;
 use crate::git::{Blob, CommitPair, IndexedRepository, ObjectId};
 use crate::kinds::FileRole;
-use crate::rank::{BEST_FILES, Evidence, Question, Weights};
-use crate::snapshot::{Change, Field, FileId, Postings, Snapshot};
+use crate::rank::{BEST_FILES, SearchEvidence, SearchQuestion, RankingWeights};
+use crate::snapshot::{PastChange, IndexField, FileId, Postings, Snapshot};
 use crate::view::QUESTION_BYTES_MAX;
 use crate::words;
 
@@ -28,9 +28,9 @@ pub(crate) const SUBJECT_WORDS_MIN: usize = 3;
 const REPLAYS_MAX: usize = 200;
 
 struct ReplayedCommit<'a> {
-    question: Question,
+    question: SearchQuestion,
     /// The changes before the commit.
-    older: &'a [Change],
+    older: &'a [PastChange],
     files: Vec<ChangedFile>,
 }
 
@@ -76,7 +76,7 @@ fn latest_replays<'a>(
         let files = kept
             .filter_map(|difference| Some(ChangedFile { file: find(&difference.path)?, old_blob: difference.old }))
             .collect();
-        replays.push(ReplayedCommit { question: Question::new(snapshot, subject)?, older: &changes[age + 1..], files });
+        replays.push(ReplayedCommit { question: SearchQuestion::new(snapshot, subject)?, older: &changes[age + 1..], files });
     }
     Ok(replays)
 }
@@ -114,8 +114,8 @@ pub(super) fn calibrate(repository: &IndexedRepository, snapshot: &Snapshot) -> 
         for files in postings.values_mut() {
             files.retain(|(file, count)| *count > 0 && !added.contains(file) && !quoting.contains(file));
         }
-        let mut evidence = Evidence::new(snapshot.files(), replay.older, &postings, &replay.question);
-        let ranked = evidence.rank(snapshot, &Weights::MIXED)?;
+        let mut evidence = SearchEvidence::new(snapshot.files(), replay.older, &postings, &replay.question);
+        let ranked = evidence.rank(snapshot, &RankingWeights::MIXED)?;
         let is_hit = ranked.iter().take(BEST_FILES as usize).any(|(file, _)| expected.contains(file));
         outcomes.push(ReplayOutcome { odds: evidence.odds(&ranked), is_hit });
     }
@@ -124,7 +124,7 @@ pub(super) fn calibrate(repository: &IndexedRepository, snapshot: &Snapshot) -> 
 
 /// The files other than source files that contain every term of a subject, as a changelog that quotes the subject does.
 fn quoting_documents(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileId> {
-    let text_terms = postings.iter().filter(|((field, _), _)| *field == Field::Text);
+    let text_terms = postings.iter().filter(|((field, _), _)| *field == IndexField::Text);
     let documents_by_term = text_terms.map(|(_, counts)| {
         let files = counts.iter().map(|(file, _)| *file);
         files.filter(|file| !is_source(snapshot, *file)).collect()
@@ -136,7 +136,7 @@ fn quoting_documents(snapshot: &Snapshot, postings: &Postings) -> BTreeSet<FileI
 /// each term, which is much quicker than parsing it.
 fn rewind_counts(postings: &mut Postings, file: FileId, old: &str) {
     let old = words::fold(old);
-    for ((_, term), files) in postings.iter_mut().filter(|((field, _), _)| *field != Field::Path) {
+    for ((_, term), files) in postings.iter_mut().filter(|((field, _), _)| *field != IndexField::Path) {
         if let Ok(at) = files.binary_search_by_key(&file, |&(id, _)| id) {
             // A stem is the beginning of its word, except that `retry` becomes `retri`.
             let found = old.matches(term.strip_suffix('i').unwrap_or(term));

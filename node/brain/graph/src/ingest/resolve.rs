@@ -1,7 +1,7 @@
 //! The step of an ingest that links each file to the files that it uses. It goes by imports and names, without a
 //! compiler, so links can be wrong or missing.
 //!
-//! An import gives a link with `Link::is_certain`. So does a used name, to each file that defines it and is imported or
+//! An import gives a link with `FileLink::is_certain`. So does a used name, to each file that defines it and is imported or
 //! in the same package. Without such a file, the links are uncertain: to the few files that define the name, unless it
 //! is a plain word such as `open`, or else to the defining files that an imported package exports.
 
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::FxHashMap;
 
 use crate::kinds::{self, FileRole, Language, folder};
-use crate::snapshot::{Content, File, FileId, Link, Links};
+use crate::snapshot::{IndexedContent, CommittedFile, FileId, FileLink, FileLinks};
 use crate::words::{fold, is_compound};
 
 /// If more files than this define a name, the name alone is too ambiguous for a link.
@@ -19,7 +19,7 @@ const DEFINITIONS_MAX: usize = 3;
 const MODULES_MAX: usize = 64;
 /// The weight of an import, or of a name with one definition.
 const FULL_WEIGHT: u32 = 12;
-/// The two values of `Link::is_certain`.
+/// The two values of `FileLink::is_certain`.
 const CERTAIN: bool = true;
 const UNCERTAIN: bool = false;
 /// The stems of files that are the module of their whole folder, such as `mod.rs` and `index.ts`.
@@ -32,7 +32,7 @@ struct GlobalUsing<'a> {
 }
 
 struct LinkResolver<'a> {
-    files: &'a [File],
+    files: &'a [CommittedFile],
     languages: Vec<Option<Language>>,
     /// The files that define a name, ascending.
     definitions: FxHashMap<&'a str, Vec<FileId>>,
@@ -50,12 +50,12 @@ struct LinkResolver<'a> {
 }
 
 /// The links of each file in both directions, in the order of `files`.
-pub(super) fn links(files: &[File], contents: &[Content<'_>]) -> Vec<Links> {
+pub(super) fn links(files: &[CommittedFile], contents: &[IndexedContent<'_>]) -> Vec<FileLinks> {
     let resolver = LinkResolver::new(files, contents);
-    let mut all = vec![Links::default(); files.len()];
+    let mut all = vec![FileLinks::default(); files.len()];
     for (id, content) in contents.iter().enumerate() {
         for link in resolver.dependencies(id, content) {
-            all[link.file].dependants.push(Link { file: id, ..link });
+            all[link.file].dependants.push(FileLink { file: id, ..link });
             all[id].dependencies.push(link);
         }
     }
@@ -83,7 +83,7 @@ fn module(path: &str, language: Option<Language>) -> &str {
 }
 
 /// The namespaces to which a file belongs. The global namespace is the empty string.
-fn namespaces<'a>(path: &'a str, language: Option<Language>, content: &Content<'a>) -> Vec<&'a str> {
+fn namespaces<'a>(path: &'a str, language: Option<Language>, content: &IndexedContent<'a>) -> Vec<&'a str> {
     let declared = Vec::from_iter(content.imports.lines().filter_map(|it| it.strip_prefix("namespace:")));
     match language {
         _ if !declared.is_empty() => declared,
@@ -94,7 +94,7 @@ fn namespaces<'a>(path: &'a str, language: Option<Language>, content: &Content<'
 }
 
 impl<'a> LinkResolver<'a> {
-    fn new(files: &'a [File], contents: &[Content<'a>]) -> LinkResolver<'a> {
+    fn new(files: &'a [CommittedFile], contents: &[IndexedContent<'a>]) -> LinkResolver<'a> {
         let languages: Vec<_> = files.iter().map(|it| Language::of(&it.path)).collect();
         let modules: Vec<&str> =
             files.iter().zip(&languages).map(|(file, language)| module(&file.path, *language)).collect();
@@ -138,10 +138,10 @@ impl<'a> LinkResolver<'a> {
     }
 
     /// The links from file `id` to the files that it imports, cites, or uses a name of.
-    fn dependencies(&self, id: FileId, content: &Content<'_>) -> Vec<Link> {
+    fn dependencies(&self, id: FileId, content: &IndexedContent<'_>) -> Vec<FileLink> {
         let mut links = BTreeMap::new();
         let mut add = |file, weight, is_certain| {
-            let link = links.entry(file).or_insert(Link { file, weight: 0, is_certain });
+            let link = links.entry(file).or_insert(FileLink { file, weight: 0, is_certain });
             link.weight = link.weight.saturating_add(weight);
             link.is_certain |= is_certain;
         };
@@ -226,7 +226,7 @@ impl<'a> LinkResolver<'a> {
     }
 
     /// The file's own package, and those that it imports whole.
-    fn visible_packages(&self, id: FileId, content: &Content<'_>) -> Vec<&[FileId]> {
+    fn visible_packages(&self, id: FileId, content: &IndexedContent<'_>) -> Vec<&[FileId]> {
         let own = folder(&self.files[id].path);
         let package = |name: &str| self.packages.get(name).map(Vec::as_slice);
         match self.languages[id] {
@@ -243,7 +243,7 @@ impl<'a> LinkResolver<'a> {
     }
 
     /// The file's own namespaces, and those that it imports whole. C# also sees the namespaces around its own.
-    fn visible_namespaces(&self, id: FileId, content: &Content<'_>) -> Vec<&[FileId]> {
+    fn visible_namespaces(&self, id: FileId, content: &IndexedContent<'_>) -> Vec<&[FileId]> {
         let path = &self.files[id].path;
         let own = namespaces(path, self.languages[id], content);
         let mut names = BTreeSet::from_iter(own.iter().copied().chain(content.imports.lines()).chain([""]));

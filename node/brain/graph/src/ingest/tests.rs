@@ -79,7 +79,7 @@ fn a_later_ingest_parses_only_changed_blobs_and_those_of_another_provider() {
     let IngestOutput { snapshot: second, timing } = after(&project, &first);
     assert_eq!(timing.parsed, 1);
 
-    assert!(!second.has_providers_of(&Newer));
+    assert!(!second.matches_parsers_of(&Newer));
     let paths = PermittedPaths::all();
     let plan = IngestPlan { previous: Some(&second), extractor: &Newer, ..project.plan(&paths) };
     let IngestOutput { snapshot: third, timing } = ingest(&project.repository, &plan).unwrap();

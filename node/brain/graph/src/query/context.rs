@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use redlatch_brain_model::{BrainAnswer, Context, Hit, HitKind, Limit, LimitKind, Lines, Confidence};
 
 use crate::error::Error;
-use crate::view::{Place, View, bounded, counted, lines_of, not_listed, some_of};
+use crate::view::{CodeLocation, View, bounded, counted, lines_of, not_listed, some_of};
 
 const ANCHORS_MAX: usize = 32;
 /// The most locations that are shown for one anchor.
@@ -65,7 +65,7 @@ impl View<'_> {
         let mut unknown = Vec::new();
         let mut left_out = 0;
         for spec in &request.anchors {
-            let mut found = self.places(spec)?;
+            let mut found = self.locations(spec)?;
             found.retain(|location| self.snapshot.files()[location.file].outcome.is_read());
             if found.is_empty() {
                 unknown.push(spec.as_str());
@@ -108,7 +108,7 @@ impl View<'_> {
     }
 
     /// Adds as many lines of a location as fit into `allowed` bytes, and lists the rest as omitted.
-    fn add_source(&self, location: &Place, mut allowed: usize, budgeted: &mut BudgetedAnswer) -> Result<(), Error> {
+    fn add_source(&self, location: &CodeLocation, mut allowed: usize, budgeted: &mut BudgetedAnswer) -> Result<(), Error> {
         let text = self.text(location.file)?;
         let lines = self.anchor_in(location, &text).lines;
         let mut data = String::new();
@@ -119,7 +119,7 @@ impl View<'_> {
             allowed -= line.len() + 1;
             next += 1;
         }
-        let part = |first, last| Place { lines: Some(Lines { first, last }), ..location.clone() };
+        let part = |first, last| CodeLocation { lines: Some(Lines { first, last }), ..location.clone() };
         if source.peek().is_some() {
             budgeted.answer.omitted.push(self.anchor_in(&part(next, lines.last), &text));
         }
@@ -132,7 +132,7 @@ impl View<'_> {
     }
 
     /// Returns hits with signatures for the definitions that a location uses, for its users and for its tests.
-    fn neighbours(&self, location: &Place) -> Result<Neighbours, Error> {
+    fn neighbours(&self, location: &CodeLocation) -> Result<Neighbours, Error> {
         let references = self.snapshot.extraction(location.file)?.references;
         let used = references.iter().filter(|reference| match location.lines {
             Some(lines) => reference.lines.iter().any(|line| lines.contains(*line)),
@@ -159,7 +159,7 @@ impl View<'_> {
         for (file, symbol) in definitions.into_iter().take(NEIGHBOURS_MAX) {
             let hit = self.hit(
                 HitKind::Dependency,
-                &Place::of(file, &symbol),
+                &CodeLocation::of(file, &symbol),
                 &self.text(file)?,
                 format!("used by {}", self.path(location.file)),
             );

@@ -21,11 +21,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_brain_model::{BrainAnswer, Hit, HitKind, Impact, Limit, LimitKind, Confidence};
 
-use super::rank::{self, Weights};
+use super::rank::{self, RankingWeights};
 use crate::error::Error;
 use crate::kinds::{FileRole, Language};
 use crate::snapshot::FileId;
-use crate::view::{Place, View, bounded, check_question, counted, not_listed, some_of};
+use crate::view::{CodeLocation, View, bounded, check_question, counted, not_listed, some_of};
 use gaps::UnparsedFiles;
 use hops::{ConfirmedUseWalk, ConfirmedUsers};
 pub(super) use reach::{ImpactTarget, ReachedFile};
@@ -48,7 +48,7 @@ struct CodeChange<'a> {
 }
 
 impl<'a> CodeChange<'a> {
-    fn of(view: View<'a>, locations: &[Place]) -> Result<CodeChange<'a>, Error> {
+    fn of(view: View<'a>, locations: &[CodeLocation]) -> Result<CodeChange<'a>, Error> {
         let mut change =
             CodeChange { targets: Vec::new(), walk: ConfirmedUseWalk::new(view), unparsed: UnparsedFiles::default() };
         for location in locations {
@@ -182,14 +182,14 @@ impl View<'_> {
         texts.into_iter().flatten()
     }
 
-    /// The files that a change of `file` may concern, best first. With [`Weights::MIXED`] these are the scores of `impact`.
-    pub fn related(&self, file: FileId, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
-        if *weights == Weights::MIXED {
-            let change = CodeChange::of(*self, &[Place::whole(file)])?;
+    /// The files that a change of `file` may concern, best first. `impact` uses [`RankingWeights::MIXED`].
+    pub fn related(&self, file: FileId, weights: &RankingWeights) -> Result<Vec<(FileId, u32)>, Error> {
+        if *weights == RankingWeights::MIXED {
+            let change = CodeChange::of(*self, &[CodeLocation::whole(file)])?;
             return Ok(self.find_related(&change.targets, change.walk, 1)?.ranked);
         }
         let signals = score::gather(self.snapshot, &[file].into(), &BTreeMap::new())?;
-        let weight = if *weights == Weights::CO_CHANGE { 100 } else { 0 };
+        let weight = if *weights == RankingWeights::CO_CHANGE { 100 } else { 0 };
         let scores =
             signals.iter().map(|file_signals| u32::try_from(weight * file_signals.co_change).unwrap_or(u32::MAX));
         Ok(rank::best_first(scores.enumerate().filter(|&(other, _)| other != file).collect()))
@@ -197,14 +197,14 @@ impl View<'_> {
 
     /// The number of source files that the impact of `file` reaches, without any limit.
     pub(crate) fn reached_sources(&self, file: FileId) -> Result<usize, Error> {
-        let change = CodeChange::of(*self, &[Place::whole(file)])?;
+        let change = CodeChange::of(*self, &[CodeLocation::whole(file)])?;
         let reached = change.walk.run()?.reached;
         Ok(reached.keys().filter(|it| **it != file).count())
     }
 
     /// Resolves `spec` to locations, and adds each to `answer` as a target. Returns none if there are too many.
-    fn named_locations(&self, spec: &str, answer: &mut BrainAnswer) -> Result<Vec<Place>, Error> {
-        let mut locations = self.places(spec)?;
+    fn named_locations(&self, spec: &str, answer: &mut BrainAnswer) -> Result<Vec<CodeLocation>, Error> {
+        let mut locations = self.locations(spec)?;
         if locations.iter().any(|it| it.file != locations[0].file) {
             answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(spec, &locations) });
         }
@@ -276,7 +276,7 @@ impl View<'_> {
         });
         let Some(reached) = related.reached.get(&file) else {
             let reason = history.unwrap_or_else(|| signals.similarity_reason().unwrap_or_default().to_owned());
-            return Ok(self.hit(HitKind::CoChange, &Place::whole(file), &self.text(file)?, reason));
+            return Ok(self.hit(HitKind::CoChange, &CodeLocation::whole(file), &self.text(file)?, reason));
         };
         let mut hit = self.reached_hit(reached)?;
         hit.reason.extend(history.map(|it| format!("; {it}")));
@@ -301,7 +301,7 @@ impl View<'_> {
     }
 
     /// The files that use a location directly.
-    pub(super) fn direct_users(&self, location: &Place) -> Result<Vec<ReachedFile>, Error> {
+    pub(super) fn direct_users(&self, location: &CodeLocation) -> Result<Vec<ReachedFile>, Error> {
         Ok(reach::dependants(self.snapshot, &[ImpactTarget::of(self.snapshot, location)?], 1)?.into_values().collect())
     }
 }

@@ -8,9 +8,9 @@ use redlatch_brain_model::{
 };
 
 use crate::error::Error;
-use crate::rank::{BEST_FILES, Evidence, ONE, Weights};
+use crate::rank::{BEST_FILES, SearchEvidence, ONE, RankingWeights};
 use crate::snapshot::FileId;
-use crate::view::{Place, View, bounded, check_question, not_listed, some_of};
+use crate::view::{CodeLocation, View, bounded, check_question, not_listed, some_of};
 use crate::words;
 
 /// For how many of its best hits `north` suggests a `context` query.
@@ -33,8 +33,8 @@ impl View<'_> {
     pub fn seek(&self, request: &Seek) -> Result<BrainAnswer, Error> {
         check_question(&request.words)?;
         let limit = bounded("limit", request.limit, 10, 100)?;
-        let mut evidence = Evidence::gather(self.snapshot, &request.words)?;
-        let mut ranked = evidence.rank(self.snapshot, &Weights::MIXED)?;
+        let mut evidence = SearchEvidence::gather(self.snapshot, &request.words)?;
+        let mut ranked = evidence.rank(self.snapshot, &RankingWeights::MIXED)?;
         let named = self.named_file(&request.words, &mut ranked)?;
         let ExplainedVerdict { verdict, reason } = match named {
             Some(file) => {
@@ -43,9 +43,9 @@ impl View<'_> {
             None => self.judge(&evidence, &ranked),
         };
         let mut answer = self.answer(verdict, reason);
-        answer.hit_rate = Some(self.snapshot.head.calibration.hit_rate(verdict));
+        answer.hit_rate = Some(self.snapshot.header.calibration.hit_rate(verdict));
         for name in evidence.names.iter().filter(|name| name.is_certain && name.definitions.len() > 1) {
-            let locations: Vec<Place> = name.definitions.iter().copied().map(Place::whole).collect();
+            let locations: Vec<CodeLocation> = name.definitions.iter().copied().map(CodeLocation::whole).collect();
             answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(&name.text, &locations) });
         }
         let (hits, count) = if verdict == Confidence::Abstain {
@@ -74,7 +74,7 @@ impl View<'_> {
         if question.trim().contains([' ', ':']) {
             return Ok(None);
         }
-        let [Place { file, lines: None, .. }] = self.places(question)?[..] else {
+        let [CodeLocation { file, lines: None, .. }] = self.locations(question)?[..] else {
             return Ok(None);
         };
         let score = ranked.first().map_or(1, |&(_, score)| score);
@@ -83,8 +83,8 @@ impl View<'_> {
         Ok(Some(file))
     }
 
-    fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> ExplainedVerdict {
-        let verdict = self.snapshot.head.calibration.thresholds().verdict(evidence.odds(ranked));
+    fn judge(&self, evidence: &SearchEvidence, ranked: &[(FileId, u32)]) -> ExplainedVerdict {
+        let verdict = self.snapshot.header.calibration.thresholds().verdict(evidence.odds(ranked));
         let unknown = some_of(evidence.names.iter().filter(|it| evidence.is_unknown(it)).map(|it| it.text.as_str()));
         let unique = ranked.first().and_then(|&(file, _)| Some((self.path(file), evidence.unique_name(file)?)));
         let are_all_words_known = unknown.is_empty();
@@ -103,7 +103,7 @@ impl View<'_> {
 
     /// The hit for one file: the symbol or section that fits the question best. It is the whole file if no symbol fits,
     /// or if the question is the file's path (`is_named`).
-    fn best_hit(&self, evidence: &Evidence, file: FileId, is_named: bool) -> Result<Hit, Error> {
+    fn best_hit(&self, evidence: &SearchEvidence, file: FileId, is_named: bool) -> Result<Hit, Error> {
         let text = self.text(file)?;
         let symbols = self.snapshot.extraction(file)?.symbols;
         let defined = evidence.names.iter().filter(|name| name.is_certain && name.definitions.contains(&file));
@@ -137,16 +137,16 @@ impl View<'_> {
         Ok(match best_symbol {
             Some(symbol) => {
                 let kind = if symbol.kind == SymbolKind::Section { HitKind::Section } else { HitKind::Symbol };
-                Hit { data: Some(symbol.signature.clone()), ..self.hit(kind, &Place::of(file, symbol), &text, reason) }
+                Hit { data: Some(symbol.signature.clone()), ..self.hit(kind, &CodeLocation::of(file, symbol), &text, reason) }
             }
-            None => self.hit(HitKind::File, &Place::whole(file), &text, reason),
+            None => self.hit(HitKind::File, &CodeLocation::whole(file), &text, reason),
         })
     }
 }
 
 /// The symbol whose name and lines contain the most terms of the question, where rare terms weigh more. A long symbol
 /// needs more matches than a short one. Returns `None` if no symbol has any term.
-fn best_symbol_by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Option<&'a Symbol> {
+fn best_symbol_by_words<'a>(evidence: &SearchEvidence, symbols: &'a [Symbol], text: &str) -> Option<&'a Symbol> {
     if symbols.is_empty() {
         return None;
     }

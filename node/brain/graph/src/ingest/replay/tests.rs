@@ -72,12 +72,12 @@ fn an_incremental_ingest_copies_the_calibration_until_the_base_changes() {
         ingest(&project.repository, &IngestPlan { commit, previous, ..project.plan(&paths) }).unwrap().snapshot
     };
     let (mut full, old) = (project.snapshot(), at("HEAD~12", None));
-    assert_ne!(old.head.calibration, full.head.calibration);
+    assert_ne!(old.header.calibration, full.header.calibration);
     for previous in [&old, &full] {
         assert_eq!(at("HEAD", Some(previous)).digest(), full.digest());
     }
-    full.head.calibration = old.head.calibration;
-    assert_eq!(at("HEAD", Some(&full)).head.calibration, old.head.calibration);
+    full.header.calibration = old.header.calibration;
+    assert_eq!(at("HEAD", Some(&full)).header.calibration, old.header.calibration);
 }
 
 #[test]

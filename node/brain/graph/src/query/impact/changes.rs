@@ -14,7 +14,7 @@ use super::{CodeChange, FILES_MAX, ImpactTarget};
 use crate::error::Error;
 use crate::git::{Blob, CommitPair, ObjectId, PathDifference};
 use crate::kinds::{FileRole, Language};
-use crate::view::{Place, View, all_lines, digest_of, some_of, text_of};
+use crate::view::{CodeLocation, View, all_lines, digest_of, some_of, text_of};
 
 /// The old or the new version of a changed file.
 struct ComparedVersion {
@@ -144,7 +144,7 @@ fn compare<'a>(
             (_, true) => "changed".to_owned(),
             (_, false) => format!("changed in {}", some_of(names.iter().map(String::as_str))),
         };
-        answer.hits.push(view.hit(HitKind::Target, &Place::whole(file), &new.text, reason));
+        answer.hits.push(view.hit(HitKind::Target, &CodeLocation::whole(file), &new.text, reason));
         change.walk.start(file, is_whole, |it| names.contains(&it.name))?;
         change.targets.push(ImpactTarget::new(file, &new.extraction, names, is_whole));
     }

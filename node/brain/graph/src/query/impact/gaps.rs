@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use redlatch_brain_model::{BrainAnswer, Extraction, Limit, LimitKind, ExtractionOutcome, Confidence};
 
 use crate::kinds::{self, FileRole, Language};
-use crate::snapshot::{File, Snapshot};
+use crate::snapshot::{CommittedFile, Snapshot};
 use crate::view::{counted, some_of};
 
 /// The extensions of data files, which define nothing that code could call. A file without an extension is listed by
@@ -135,7 +135,7 @@ impl UnparsedFiles {
 /// Warns of the snapshot's unparsed source files, because they may contain callers that the brain cannot see. Returns
 /// `None` if there is no such file.
 pub(super) fn unparsed_callers(snapshot: &Snapshot) -> Option<Limit> {
-    let is_unparsed = |file: &&File| match Language::of(&file.path) {
+    let is_unparsed = |file: &&CommittedFile| match Language::of(&file.path) {
         Some(_) => !file.outcome.is_read() || (file.role == FileRole::Generated && file.outcome == ExtractionOutcome::Degraded),
         None => kinds::unparsed_language(&file.path).is_some(),
     };

@@ -12,8 +12,8 @@ use super::reach::{HOPS_MAX, ReachedFile};
 use super::source::ParsedSource;
 use crate::error::Error;
 use crate::kinds::{self, FileRole, Language};
-use crate::snapshot::{FileId, Link};
-use crate::view::{Place, View};
+use crate::snapshot::{FileId, FileLink};
+use crate::view::{CodeLocation, View};
 use crate::xray::crate_name;
 
 /// The walk stops at a file that leads to more new files than this. Beyond such a hub, it would reach most of the
@@ -154,7 +154,7 @@ impl<'a> ConfirmedUseWalk<'a> {
     }
 
     /// The source files that may use the affected symbols.
-    fn candidates(&self, affected: &AffectedSymbols) -> Result<Vec<Link>, Error> {
+    fn candidates(&self, affected: &AffectedSymbols) -> Result<Vec<FileLink>, Error> {
         let snapshot = self.view.snapshot;
         let mut links = match affected.source.file {
             Some(file) => snapshot.dependants(file)?,
@@ -163,7 +163,7 @@ impl<'a> ConfirmedUseWalk<'a> {
         if affected.extent == ChangeExtent::Removed {
             for at in &affected.symbols {
                 let users = snapshot.users(&affected.source.symbols()[*at].name)?;
-                links.extend(users.into_iter().map(|file| Link { file, weight: 0, is_certain: false }));
+                links.extend(users.into_iter().map(|file| FileLink { file, weight: 0, is_certain: false }));
             }
         }
         links.sort_by_key(|it| it.file);
@@ -218,7 +218,7 @@ impl<'a> ConfirmedUseWalk<'a> {
 
 impl AffectedSymbols {
     /// Returns `None` unless the file `user` uses these symbols.
-    fn find_uses(&self, user: &ParsedSource, link: Link, hops: u32) -> Option<UsingFile> {
+    fn find_uses(&self, user: &ParsedSource, link: FileLink, hops: u32) -> Option<UsingFile> {
         let source = &*self.source;
         let file = link.file;
         let mut uses = Vec::new();
@@ -235,9 +235,9 @@ impl AffectedSymbols {
         }
         // Show a use inside a symbol rather than an import line, and among those the use of the longest name.
         let shown = uses.iter().rev().max_by_key(|(name, symbol, _)| (symbol.is_some(), name.len()));
-        let location = shown.map_or(Place::whole(file), |&(_, symbol, line)| match symbol {
-            Some(at) => Place::of(file, &user.symbols()[at]),
-            None => Place { file, lines: Some(Lines { first: line, last: line }), name: None },
+        let location = shown.map_or(CodeLocation::whole(file), |&(_, symbol, line)| match symbol {
+            Some(at) => CodeLocation::of(file, &user.symbols()[at]),
+            None => CodeLocation { file, lines: Some(Lines { first: line, last: line }), name: None },
         });
         // A use of a removed name is the strongest link.
         let (through, weight) =

@@ -10,7 +10,7 @@ use redlatch_brain_model::{CitationKind, Extraction, Lines, Symbol, SymbolKind};
 use crate::error::Error;
 use crate::kinds::FileRole;
 use crate::snapshot::{FileId, Snapshot};
-use crate::view::Place;
+use crate::view::CodeLocation;
 use crate::words;
 
 /// References are followed through at most this many files. A direct user is one hop away.
@@ -28,7 +28,7 @@ pub(in crate::query) struct ImpactTarget {
 /// A file that a change reaches.
 pub(in crate::query) struct ReachedFile {
     /// The use that the answer shows.
-    pub(in crate::query) location: Place,
+    pub(in crate::query) location: CodeLocation,
     pub(super) hops: u32,
     /// The file that the reached file uses. `None` if it uses a removed symbol.
     pub(super) through: Option<FileId>,
@@ -39,7 +39,7 @@ pub(in crate::query) struct ReachedFile {
 }
 
 impl ImpactTarget {
-    pub(super) fn of(snapshot: &Snapshot, location: &Place) -> Result<ImpactTarget, Error> {
+    pub(super) fn of(snapshot: &Snapshot, location: &CodeLocation) -> Result<ImpactTarget, Error> {
         let extraction = snapshot.extraction(location.file)?;
         let names: BTreeSet<String> =
             extraction.symbols.iter().filter(|it| is_inside(location, it)).map(|it| it.name.clone()).collect();
@@ -77,7 +77,7 @@ impl ImpactTarget {
 
 /// A range of lines includes every symbol that it overlaps. A location that is itself a symbol includes only the
 /// symbols that lie entirely inside it.
-pub(super) fn is_inside(location: &Place, symbol: &Symbol) -> bool {
+pub(super) fn is_inside(location: &CodeLocation, symbol: &Symbol) -> bool {
     match (location.lines, &location.name) {
         (None, _) => true,
         (Some(lines), None) => lines.overlaps(symbol.lines),
@@ -206,9 +206,9 @@ fn find_uses(file: FileId, extraction: &Extraction, links: &[TargetLink<'_>], ho
         // symbol to an import line.
         let shown =
             uses.iter().rev().max_by_key(|used| (used.name.len(), innermost(&extraction.symbols, used.line).is_some()));
-        let location = shown.map_or(Place::whole(file), |used| match innermost(&extraction.symbols, used.line) {
-            Some(symbol) => Place::of(file, symbol),
-            None => Place { file, lines: Some(Lines { first: used.line, last: used.line }), name: None },
+        let location = shown.map_or(CodeLocation::whole(file), |used| match innermost(&extraction.symbols, used.line) {
+            Some(symbol) => CodeLocation::of(file, symbol),
+            None => CodeLocation { file, lines: Some(Lines { first: used.line, last: used.line }), name: None },
         });
         let name = shown.map(|it| it.name.to_owned());
         best = Some(ReachedFile { location, hops, through: target.file, name, weight: *weight });

@@ -9,7 +9,7 @@ use super::reach::ReachedFile;
 use crate::error::Error;
 use crate::kinds::{self, FileRole};
 use crate::query::rank::{self, ONE};
-use crate::snapshot::{Field, FileId, Snapshot};
+use crate::snapshot::{IndexField, FileId, Snapshot};
 use crate::words;
 
 /// Links and paths are compared for at most this many targets. Further targets affect the scores mainly through their
@@ -225,7 +225,7 @@ fn add_path(snapshot: &Snapshot, target: FileId, all: &mut [ImpactSignals]) -> R
     let mut total = 1;
     let terms = [kinds::folder(path), kinds::tested_stem(path)].into_iter().flat_map(words::terms);
     for term in BTreeSet::from_iter(terms) {
-        let files = snapshot.postings(Field::Path, &term)?;
+        let files = snapshot.postings(IndexField::Path, &term)?;
         // A word that only the target's path has would get the highest rarity, but cannot tell the other files apart.
         // So it gets a small fixed weight.
         let rarity = if files.len() > 1 { rank::log2(ONE * all.len() as u64 / files.len() as u64) } else { ONE };
