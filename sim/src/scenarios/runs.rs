@@ -95,8 +95,8 @@ impl RunsScenario<'_> {
         self.outside("the block changes", |load, mut rng| async move { load.ratify_block("lib", &mut rng).await }).await
     }
 
-    /// Kills the worker in a random phase, and waits until the second worker has taken over. Then the first returns with
-    /// a late result.
+    /// Kills the worker in a random phase, and waits until the second worker has taken over. Then the first returns
+    /// with a late result.
     async fn replace_worker(&mut self) -> Result<(), Failure> {
         let phase = self.rng.one_of(&PHASES).expect("there are phases");
         let run = self.reach(STEPS as u64 - 1, phase).await?;
