@@ -14,7 +14,7 @@ mod backend;
 #[cfg(not(madsim))]
 pub mod config;
 #[cfg(not(madsim))]
-mod gardener;
+mod garden_counts;
 mod health;
 #[cfg(not(madsim))]
 mod jobs;

@@ -3,7 +3,7 @@
 //! Parsers run in a sandboxed child process, which applies the limits before it replies. The parent process does not
 //! trust the child, so it applies them to the reply again. This file also has helpers that the parsers share.
 
-use redlatch_brain_model::{Extraction, Lines, ExtractionOutcome, Symbol, SymbolKind};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Lines, Symbol, SymbolKind};
 
 /// The most bytes of a file's text.
 pub(crate) const TEXT_BYTES_MAX: usize = 16 << 20;
@@ -91,7 +91,10 @@ impl DocumentOutline {
 
 /// The extraction of a file whose text is over the limit.
 pub(crate) fn too_much_text() -> Extraction {
-    Extraction::empty(ExtractionOutcome::Unsupported, format!("too large: its text has more than {} MiB", TEXT_BYTES_MAX >> 20))
+    Extraction::empty(
+        ExtractionOutcome::Unsupported,
+        format!("too large: its text has more than {} MiB", TEXT_BYTES_MAX >> 20),
+    )
 }
 
 fn is_printable_within(text: &str, bytes_max: usize) -> bool {

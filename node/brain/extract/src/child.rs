@@ -14,8 +14,8 @@ use std::os::unix::process::CommandExt;
 use minicbor::{Decode, Encode};
 use redlatch_brain_model::Extractor;
 
+use crate::file_format::InProcessExtractor;
 use crate::process::{decode, receive, send};
-use crate::provider::InProcessExtractor;
 use crate::{pdf, sandbox};
 
 /// What a child is started for.

@@ -14,13 +14,13 @@
 mod bounds;
 mod child;
 mod code;
+mod file_format;
 mod json;
 mod markdown;
 mod office;
 mod pdf;
 mod pool;
 mod process;
-mod provider;
 #[cfg(test)]
 mod samples;
 mod sandbox;
@@ -28,6 +28,6 @@ mod text;
 mod xml;
 
 pub use child::serve;
+pub use file_format::{InProcessExtractor, parse_only};
 pub use pool::ParserPool;
-pub use provider::{InProcessExtractor, parse_only};
 pub use sandbox::Protection;

@@ -53,7 +53,9 @@ pub(crate) fn read(
         Some(CANNOT_OPEN) if stderr.contains("password") || stderr.contains("security handler") => {
             Extraction::empty(ExtractionOutcome::Unsupported, "encrypted")
         }
-        Some(NOT_PERMITTED) => Extraction::empty(ExtractionOutcome::Unsupported, "encrypted: its text may not be copied"),
+        Some(NOT_PERMITTED) => {
+            Extraction::empty(ExtractionOutcome::Unsupported, "encrypted: its text may not be copied")
+        }
         Some(CANNOT_OPEN) => Extraction::empty(ExtractionOutcome::Failed, "corrupt: pdftotext cannot open it"),
         _ => Extraction::empty(ExtractionOutcome::Failed, format!("pdftotext failed ({status})")),
     })

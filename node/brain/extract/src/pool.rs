@@ -9,8 +9,8 @@ use std::time::Duration;
 use redlatch_brain_model::{Extraction, Extractor};
 
 use crate::child::{ChildMode, ParseRequest};
+use crate::file_format::{FileFormat, without_parser};
 use crate::process::{ParserProcess, TIMEOUT, decode, receive, send};
-use crate::provider::{FileFormat, without_parser};
 use crate::sandbox::Protection;
 use crate::{bounds, pdf};
 

@@ -12,7 +12,7 @@
 use std::ops::RangeInclusive;
 
 use minicbor::{Decode, Encode};
-use redlatch_brain_model::{HitRate, Confidence};
+use redlatch_brain_model::{Confidence, HitRate};
 
 use crate::git::ObjectId;
 

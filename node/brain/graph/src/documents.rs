@@ -8,15 +8,15 @@
 //! ```
 
 mod check;
-mod past;
+mod history;
 #[cfg(test)]
 mod tests;
 
-use redlatch_brain_model::report::{Documents, CitationProblem, CitationFault, CitationReport};
-use redlatch_brain_model::{BrainAnswer, CitationKind, Limit, LimitKind, Confidence};
+use redlatch_brain_model::report::{CitationFault, CitationProblem, CitationReport, Documents};
+use redlatch_brain_model::{BrainAnswer, CitationKind, Confidence, Limit, LimitKind};
 
 use self::check::{CitationChecker, CitationValidity, CitedSymbol};
-use self::past::DocumentHistory;
+use self::history::DocumentHistory;
 use crate::error::Error;
 use crate::kinds::{self, FileRole};
 use crate::snapshot::FileId;
@@ -35,7 +35,8 @@ impl View<'_> {
     pub fn documents(&self, request: &Documents) -> Result<BrainAnswer, Error> {
         let limit = bounded("limit", request.limit, 100, 10_000)?;
         let chosen = self.chosen_documents(request.path.as_deref())?;
-        let mut truth = CitationReport { documents: u32::try_from(chosen.len()).unwrap_or(u32::MAX), ..CitationReport::default() };
+        let mut truth =
+            CitationReport { documents: u32::try_from(chosen.len()).unwrap_or(u32::MAX), ..CitationReport::default() };
         let mut citing = Vec::new();
         for document in chosen {
             let citations = self.snapshot.extraction(document)?.citations;

@@ -24,14 +24,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use redlatch_brain_model::{Extractor, ExtractionOutcome};
+use redlatch_brain_model::{ExtractionOutcome, Extractor};
 
 use crate::calibration::{Calibration, CalibrationBase};
 use crate::error::Error;
 use crate::git::{CommitEntry, EntryMode, IndexedRepository, ObjectId};
 use crate::kinds;
 use crate::pages::{SnapshotPage, SnapshotPages};
-use crate::snapshot::{self, BUCKETS, IndexedContent, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, CommittedFile, SnapshotHeader, LINK_GROUP, Snapshot};
+use crate::snapshot::{
+    self, BUCKETS, CommittedFile, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, IndexedContent, LINK_GROUP, Snapshot,
+    SnapshotHeader,
+};
 use crate::words::Splitter;
 
 /// The most files of one commit.
@@ -125,7 +128,8 @@ pub fn threads() -> usize {
 pub fn ingest(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<IngestOutput, Error> {
     let IngestOutput { snapshot, mut timing } = build(repository, plan)?;
     // Measure a calibration only if the history has a base commit, and `build` could not inherit one.
-    let Some(base) = snapshot.header.base.filter(|_| inherited_calibration(plan, snapshot.header.base).is_none()) else {
+    let Some(base) = snapshot.header.base.filter(|_| inherited_calibration(plan, snapshot.header.base).is_none())
+    else {
         return Ok(IngestOutput { snapshot, timing });
     };
     let began = Instant::now();
@@ -144,8 +148,9 @@ pub fn ingest(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<I
 
 /// The previous snapshot's calibration, if measuring at `base` would give the same.
 fn inherited_calibration(plan: &IngestPlan<'_>, base: Option<CalibrationBase>) -> Option<Calibration> {
-    let previous =
-        plan.previous.filter(|snapshot| snapshot.header.base == base && snapshot.patterns() == plan.paths.patterns())?;
+    let previous = plan
+        .previous
+        .filter(|snapshot| snapshot.header.base == base && snapshot.patterns() == plan.paths.patterns())?;
     previous.matches_parsers_of(plan.extractor).then_some(previous.header.calibration)
 }
 

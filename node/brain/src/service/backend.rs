@@ -18,7 +18,7 @@ use redlatch_brain_memory::{Brain, BrainCaller, OrganismFacts, ProofMarks};
 use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_client::git::Git;
 
-use super::gardener::{GardenCache, GardenInputs};
+use super::garden_counts::{GardenCache, GardenInputs};
 use super::runtime::{Backend, NumberedSnapshot, PublishedSnapshot};
 use super::stores::{SHARED, Stores, folder_name};
 

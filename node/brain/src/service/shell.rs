@@ -21,7 +21,7 @@ use redlatch_types::records::Genesis;
 
 use super::backend::DiskBackend;
 use super::config::BrainConfig;
-use super::gardener;
+use super::garden_counts;
 use super::listener::BrainEndpoint;
 use super::runtime::Runtime;
 use super::schedule::ScheduleLimits;
@@ -186,7 +186,7 @@ impl Service for BrainService {
         let ended = tokio::select! {
             biased;
             ended = transport::serve(socket, listener.routes(), stop) => ended,
-            () = gardener::run(&runtime, &facts_handle, &readiness) => Ok(()),
+            () = garden_counts::run(&runtime, &facts_handle, &readiness) => Ok(()),
             never = Box::pin(keep_reporting(readiness.routines(), |it| client.send_report(it))) => never,
             _ = async { futures::join!(Arc::clone(&runtime).run(), Box::pin(watch.run()), backup.run(&runtime)) } => Ok(()),
         };

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use redlatch_brain_model::{Extraction, Import, Lines, ExtractionOutcome, Reference, Symbol, SymbolKind};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Import, Lines, Reference, Symbol, SymbolKind};
 use tree_sitter::{Node, Tree, TreeCursor};
 
 use super::grammar::{KindRules, Language, NodeClass, NodeRole};

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::process::Command;
 use std::time::Duration;
 
-use redlatch_brain_model::{Extraction, Extractor, Import, ExtractionOutcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Extractor, Import};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::ParserPool;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{HitKind, Impact, Seek, SymbolKind, Confidence};
+use redlatch_brain_model::{Confidence, HitKind, Impact, Seek, SymbolKind};
 use serde::{Deserialize, Serialize};
 
 use super::BrainBench;

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use redlatch_brain_extract::InProcessExtractor;
-use redlatch_brain_model::{Extraction, ExtractionOutcome, Confidence};
+use redlatch_brain_model::{Confidence, Extraction, ExtractionOutcome};
 
 use super::*;
 use crate::testing::Project;

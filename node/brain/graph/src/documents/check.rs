@@ -10,7 +10,7 @@ use std::rc::Rc;
 use redlatch_brain_model::report::CitationFault::{self, Ambiguous, Changed, Missing};
 use redlatch_brain_model::{Citation, CitationKind, Symbol, SymbolKind};
 
-use super::past::{DocumentHistory, ParsedVersion};
+use super::history::{DocumentHistory, ParsedVersion};
 use crate::error::Error;
 use crate::git::ObjectId;
 use crate::kinds::{self, FileRole, Language};

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use minicbor::Encoder;
-use redlatch_brain_model::{CitationKind, Extraction, Extractor, FILE_BYTES_MAX, ExtractionOutcome, SymbolKind};
+use redlatch_brain_model::{CitationKind, Extraction, ExtractionOutcome, Extractor, FILE_BYTES_MAX, SymbolKind};
 use rustc_hash::FxHashMap;
 
 use super::FileWithPage;
@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::git::{Blob, CommitEntry, EntryMode, IndexedRepository};
 use crate::kinds::FileRole;
 use crate::pages::SnapshotPage;
-use crate::snapshot::{BUCKETS, IndexedContent, IndexField, CommittedFile, SEGMENTS, slot};
+use crate::snapshot::{BUCKETS, CommittedFile, IndexField, IndexedContent, SEGMENTS, slot};
 use crate::words::{self, Splitter, identifiers};
 
 /// The parser that is recorded for a symbolic link, a submodule or a missing blob. It matches no real parser, so
@@ -83,8 +83,9 @@ fn content_page(provider: &str, extraction: &Extraction, text: &str, splitter: &
     let uses = sorted_lines(extraction.references.iter().map(|it| it.name.as_str()).chain(cited_symbols));
 
     let mut keys = String::new();
-    let mut add =
-        |field: IndexField, term: &str, count: u32| writeln!(keys, "{}{term} {count}", field.prefix()).unwrap_or_default();
+    let mut add = |field: IndexField, term: &str, count: u32| {
+        writeln!(keys, "{}{term} {count}", field.prefix()).unwrap_or_default()
+    };
     let mut term_count = 0_u32;
     for (term, count) in splitter.count(identifiers(text)) {
         add(IndexField::Text, term, count);
@@ -98,7 +99,8 @@ fn content_page(provider: &str, extraction: &Extraction, text: &str, splitter: &
     }
     uses.lines().for_each(|name| add(IndexField::Uses, name, 1));
 
-    let page = SnapshotPage::of(&IndexedContent { parser: provider,
+    let page = SnapshotPage::of(&IndexedContent {
+        parser: provider,
         keys: &keys,
         defines: &defines,
         uses: &uses,

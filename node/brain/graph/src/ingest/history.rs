@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::git::{CommitPair, IndexedRepository, ObjectId, PathDifference};
 use crate::kinds::file_name;
 use crate::pages::SnapshotPage;
-use crate::snapshot::{COMMITS_PAGE, PastChange, CommittedFile, FileId, Snapshot};
+use crate::snapshot::{COMMITS_PAGE, CommittedFile, FileId, PastChange, Snapshot};
 use crate::words;
 
 /// How many commits a snapshot reads.

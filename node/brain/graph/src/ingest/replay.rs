@@ -17,8 +17,8 @@ use crate::calibration::{Calibration, ReplayOutcome, SHORT_HISTORY};
 use crate::error::Error;
 use crate::git::{Blob, CommitPair, IndexedRepository, ObjectId};
 use crate::kinds::FileRole;
-use crate::rank::{BEST_FILES, SearchEvidence, SearchQuestion, RankingWeights};
-use crate::snapshot::{PastChange, IndexField, FileId, Postings, Snapshot};
+use crate::rank::{BEST_FILES, RankingWeights, SearchEvidence, SearchQuestion};
+use crate::snapshot::{FileId, IndexField, PastChange, Postings, Snapshot};
 use crate::view::QUESTION_BYTES_MAX;
 use crate::words;
 
@@ -76,7 +76,11 @@ fn latest_replays<'a>(
         let files = kept
             .filter_map(|difference| Some(ChangedFile { file: find(&difference.path)?, old_blob: difference.old }))
             .collect();
-        replays.push(ReplayedCommit { question: SearchQuestion::new(snapshot, subject)?, older: &changes[age + 1..], files });
+        replays.push(ReplayedCommit {
+            question: SearchQuestion::new(snapshot, subject)?,
+            older: &changes[age + 1..],
+            files,
+        });
     }
     Ok(replays)
 }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::FxHashMap;
 
 use crate::kinds::{self, FileRole, Language, folder};
-use crate::snapshot::{IndexedContent, CommittedFile, FileId, FileLink, FileLinks};
+use crate::snapshot::{CommittedFile, FileId, FileLink, FileLinks, IndexedContent};
 use crate::words::{fold, is_compound};
 
 /// If more files than this define a name, the name alone is too ambiguous for a link.

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use redlatch_brain_model::{Extraction, FILE_BYTES_MAX, LimitKind, ExtractionOutcome, Confidence};
+use redlatch_brain_model::{Confidence, Extraction, ExtractionOutcome, FILE_BYTES_MAX, LimitKind};
 
 use super::*;
 use crate::SnapshotCache;

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{BrainAnswer, Context, Hit, HitKind, Limit, LimitKind, Lines, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, Context, Hit, HitKind, Limit, LimitKind, Lines};
 
 use crate::error::Error;
 use crate::view::{CodeLocation, View, bounded, counted, lines_of, not_listed, some_of};
@@ -59,8 +59,11 @@ impl View<'_> {
             return Err(Error::Invalid(format!("name 1 to {ANCHORS_MAX} anchors")));
         }
         let budget = bounded("budget", request.budget, 16_000, 1_000_000)?;
-        let mut budgeted =
-            BudgetedAnswer { answer: self.answer(Confidence::Act, "this is the source"), budget, listed: BTreeSet::new() };
+        let mut budgeted = BudgetedAnswer {
+            answer: self.answer(Confidence::Act, "this is the source"),
+            budget,
+            listed: BTreeSet::new(),
+        };
         let mut locations = Vec::new();
         let mut unknown = Vec::new();
         let mut left_out = 0;
@@ -108,7 +111,12 @@ impl View<'_> {
     }
 
     /// Adds as many lines of a location as fit into `allowed` bytes, and lists the rest as omitted.
-    fn add_source(&self, location: &CodeLocation, mut allowed: usize, budgeted: &mut BudgetedAnswer) -> Result<(), Error> {
+    fn add_source(
+        &self,
+        location: &CodeLocation,
+        mut allowed: usize,
+        budgeted: &mut BudgetedAnswer,
+    ) -> Result<(), Error> {
         let text = self.text(location.file)?;
         let lines = self.anchor_in(location, &text).lines;
         let mut data = String::new();

@@ -9,27 +9,27 @@
 //! ```
 
 mod changes;
-mod gaps;
-mod hops;
-mod reach;
+mod confirmed_uses;
+mod name_matches;
 mod score;
 mod source;
 #[cfg(test)]
 mod tests;
+mod unparsed;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_brain_model::{BrainAnswer, Hit, HitKind, Impact, Limit, LimitKind, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, Hit, HitKind, Impact, Limit, LimitKind};
 
 use super::rank::{self, RankingWeights};
 use crate::error::Error;
 use crate::kinds::{FileRole, Language};
 use crate::snapshot::FileId;
 use crate::view::{CodeLocation, View, bounded, check_question, counted, not_listed, some_of};
-use gaps::UnparsedFiles;
-use hops::{ConfirmedUseWalk, ConfirmedUsers};
-pub(super) use reach::{ImpactTarget, ReachedFile};
+use confirmed_uses::{ConfirmedUseWalk, ConfirmedUsers};
+pub(super) use name_matches::{ImpactTarget, ReachedFile};
 use score::ImpactSignals;
+use unparsed::UnparsedFiles;
 
 /// The most files that one answer lists, and that one change may have.
 const FILES_MAX: u32 = 1_000;
@@ -53,7 +53,7 @@ impl<'a> CodeChange<'a> {
             CodeChange { targets: Vec::new(), walk: ConfirmedUseWalk::new(view), unparsed: UnparsedFiles::default() };
         for location in locations {
             let target = ImpactTarget::of(view.snapshot, location)?;
-            change.walk.start(location.file, target.is_whole, |it| reach::is_inside(location, it))?;
+            change.walk.start(location.file, target.is_whole, |it| name_matches::is_inside(location, it))?;
             change.unparsed.record(
                 view.path(location.file),
                 &view.text(location.file)?,
@@ -98,7 +98,7 @@ impl View<'_> {
         let limit = bounded("limit", request.limit, 20, FILES_MAX)?;
         let spec = request.target.trim();
         let mut answer = self.answer(Confidence::Abstain, self.unknown(spec));
-        answer.limits.extend(gaps::unparsed_callers(self.snapshot));
+        answer.limits.extend(unparsed::unparsed_callers(self.snapshot));
         let commits = commits_of(spec).filter(|_| self.snapshot.find(spec).is_none());
         let CodeChange { targets, walk, unparsed } = match commits {
             Some(RevisionRange { old, new }) => changes::between(self, old, new, &mut answer)?,
@@ -110,7 +110,7 @@ impl View<'_> {
         }
         // A request with the highest limit also gets the unconfirmed files, which verifiers need.
         let wants_all = request.limit == Some(FILES_MAX);
-        let name_hops = if wants_all { reach::HOPS_MAX } else { 1 };
+        let name_hops = if wants_all { name_matches::HOPS_MAX } else { 1 };
         let related = self.find_related(&targets, walk, name_hops)?;
         self.list_related(&related, limit, &mut answer)?;
         if wants_all {
@@ -231,7 +231,7 @@ impl View<'_> {
         let mut unconfirmed = BTreeMap::new();
         reached.retain(|file, _| !files.contains(file));
         let role = |file: FileId| self.snapshot.files()[file].role;
-        for (file, found) in reach::dependants(self.snapshot, targets, name_hops)? {
+        for (file, found) in name_matches::dependants(self.snapshot, targets, name_hops)? {
             // A document has no imports that could confirm a use, so a citation is enough. No hop continues from it.
             if found.hops == 1 && role(file) == FileRole::Document {
                 reached.insert(file, found);
@@ -302,7 +302,9 @@ impl View<'_> {
 
     /// The files that use a location directly.
     pub(super) fn direct_users(&self, location: &CodeLocation) -> Result<Vec<ReachedFile>, Error> {
-        Ok(reach::dependants(self.snapshot, &[ImpactTarget::of(self.snapshot, location)?], 1)?.into_values().collect())
+        Ok(name_matches::dependants(self.snapshot, &[ImpactTarget::of(self.snapshot, location)?], 1)?
+            .into_values()
+            .collect())
     }
 }
 

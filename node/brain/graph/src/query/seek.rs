@@ -4,11 +4,11 @@
 //! `act`, `verify` or `abstain`.
 
 use redlatch_brain_model::{
-    BrainAnswer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind, Confidence,
+    BrainAnswer, Confidence, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind,
 };
 
 use crate::error::Error;
-use crate::rank::{BEST_FILES, SearchEvidence, ONE, RankingWeights};
+use crate::rank::{BEST_FILES, ONE, RankingWeights, SearchEvidence};
 use crate::snapshot::FileId;
 use crate::view::{CodeLocation, View, bounded, check_question, not_listed, some_of};
 use crate::words;
@@ -137,7 +137,10 @@ impl View<'_> {
         Ok(match best_symbol {
             Some(symbol) => {
                 let kind = if symbol.kind == SymbolKind::Section { HitKind::Section } else { HitKind::Symbol };
-                Hit { data: Some(symbol.signature.clone()), ..self.hit(kind, &CodeLocation::of(file, symbol), &text, reason) }
+                Hit {
+                    data: Some(symbol.signature.clone()),
+                    ..self.hit(kind, &CodeLocation::of(file, symbol), &text, reason)
+                }
             }
             None => self.hit(HitKind::File, &CodeLocation::whole(file), &text, reason),
         })

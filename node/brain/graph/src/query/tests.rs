@@ -1,6 +1,6 @@
 //! Tests of the queries, on a small shop.
 
-use redlatch_brain_model::{BrainAnswer, Context, HitKind, Impact, LimitKind, North, Request, Seek, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, Context, HitKind, Impact, LimitKind, North, Request, Seek};
 
 use crate::Error;
 use crate::testing::Project;
@@ -55,7 +55,10 @@ fn seek_acts_on_a_name_with_one_definition_in_any_spelling_and_on_a_path() {
     let project = shop();
     for words in ["add_tax", "where is AddTax?"] {
         let answer = seek(&project, words);
-        assert_eq!((answer.verdict, answer.hits[0].anchor.to_string()), (Confidence::Act, "shop/tax.py:6-7".to_owned()));
+        assert_eq!(
+            (answer.verdict, answer.hits[0].anchor.to_string()),
+            (Confidence::Act, "shop/tax.py:6-7".to_owned())
+        );
     }
     let answer = seek(&project, "Cart.PY");
     assert_eq!((answer.verdict, answer.hits[0].anchor.to_string()), (Confidence::Act, "shop/cart.py:1-4".to_owned()));

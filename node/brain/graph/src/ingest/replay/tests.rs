@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use redlatch_brain_model::{BrainAnswer, HitRate, Seek, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, HitRate, Seek};
 
 use super::*;
 use crate::testing::Project;

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_brain_model::{
-    Anchor, BrainAnswer, Extraction, Hit, HitKind, Limit, LimitKind, Lines, ExtractionOutcome, SymbolKind, Confidence,
+    Anchor, BrainAnswer, Confidence, Extraction, ExtractionOutcome, Hit, HitKind, Limit, LimitKind, Lines, SymbolKind,
 };
 
 use super::{CodeChange, FILES_MAX, ImpactTarget};
@@ -59,7 +59,12 @@ impl ComparedVersion {
 ///
 /// `new` must be empty or the snapshot's commit. If `old` is empty, every file counts as added. With three dots, the
 /// change starts at the merge base of the two commits.
-pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut BrainAnswer) -> Result<CodeChange<'a>, Error> {
+pub(super) fn between<'a>(
+    view: &View<'a>,
+    old: &str,
+    new: &str,
+    answer: &mut BrainAnswer,
+) -> Result<CodeChange<'a>, Error> {
     let commit = view.snapshot.commit();
     // The third dot of `OLD...NEW` is at the start of `new`.
     let is_from_merge_base = new.starts_with('.');

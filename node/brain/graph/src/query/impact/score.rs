@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::reach::ReachedFile;
+use super::name_matches::ReachedFile;
 use crate::error::Error;
 use crate::kinds::{self, FileRole};
 use crate::query::rank::{self, ONE};
-use crate::snapshot::{IndexField, FileId, Snapshot};
+use crate::snapshot::{FileId, IndexField, Snapshot};
 use crate::words;
 
 /// Links and paths are compared for at most this many targets. Further targets affect the scores mainly through their

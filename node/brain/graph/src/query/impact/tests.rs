@@ -1,6 +1,6 @@
 //! Tests of what an impact follows, what it admits not to know, and its order.
 
-use redlatch_brain_model::{BrainAnswer, Hit, HitKind, Impact, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, Hit, HitKind, Impact};
 
 use crate::testing::Project;
 
@@ -52,7 +52,10 @@ fn abstains_on_unparsed_code_and_names_the_language() {
     project.git(&["rm", "--quiet", "a.swift", "c.py"]);
     project.commit("Change and delete", &[("a.nim", "proc b()")]);
     let answer = impacts(&project)("HEAD~..HEAD");
-    assert!(answer.verdict == Confidence::Abstain && answer.reason.contains("a.nim (NIM), a.swift (Swift)"), "{answer:?}");
+    assert!(
+        answer.verdict == Confidence::Abstain && answer.reason.contains("a.nim (NIM), a.swift (Swift)"),
+        "{answer:?}"
+    );
     assert_limit(&answer, "c.py (deleted");
 }
 
@@ -119,7 +122,7 @@ fn finds_the_direct_caller_in_each_language() {
 
 #[test]
 fn stops_at_a_hub_and_says_so_but_lists_every_direct_user() {
-    let paths = Vec::from_iter((0..=super::hops::USERS_MAX).map(|it| format!("user{it}.py")));
+    let paths = Vec::from_iter((0..=super::confirmed_uses::USERS_MAX).map(|it| format!("user{it}.py")));
     let mut files = Vec::from_iter(paths.iter().map(|it| (it.as_str(), "from hub import serve\n")));
     files.extend([("low.py", "def work(): pass\n"), ("hub.py", "from low import work\ndef serve():\n    work()\n")]);
     let project = project(&files);

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::io;
 use std::path::Path;
 
-use redlatch_brain_model::{Extraction, Extractor, FILE_BYTES_MAX, ExtractionOutcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Extractor, FILE_BYTES_MAX};
 
 use crate::code::{self, Language};
 use crate::process::{ParserProcess, TIMEOUT};
@@ -114,7 +114,10 @@ impl FileFormat {
             (FileFormat::Header, None) => code::read(header_language(text), text),
             (FileFormat::Json, None) => json::read(text),
             (FileFormat::Xml, None) => xml::read(text),
-            _ => Extraction::empty(ExtractionOutcome::Degraded, "words without structure: no parser knows this kind of file"),
+            _ => Extraction::empty(
+                ExtractionOutcome::Degraded,
+                "words without structure: no parser knows this kind of file",
+            ),
         }
     }
 }

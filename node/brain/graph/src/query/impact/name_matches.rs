@@ -206,10 +206,11 @@ fn find_uses(file: FileId, extraction: &Extraction, links: &[TargetLink<'_>], ho
         // symbol to an import line.
         let shown =
             uses.iter().rev().max_by_key(|used| (used.name.len(), innermost(&extraction.symbols, used.line).is_some()));
-        let location = shown.map_or(CodeLocation::whole(file), |used| match innermost(&extraction.symbols, used.line) {
-            Some(symbol) => CodeLocation::of(file, symbol),
-            None => CodeLocation { file, lines: Some(Lines { first: used.line, last: used.line }), name: None },
-        });
+        let location =
+            shown.map_or(CodeLocation::whole(file), |used| match innermost(&extraction.symbols, used.line) {
+                Some(symbol) => CodeLocation::of(file, symbol),
+                None => CodeLocation { file, lines: Some(Lines { first: used.line, last: used.line }), name: None },
+            });
         let name = shown.map(|it| it.name.to_owned());
         best = Some(ReachedFile { location, hops, through: target.file, name, weight: *weight });
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{BrainAnswer, Extraction, Limit, LimitKind, ExtractionOutcome, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, Extraction, ExtractionOutcome, Limit, LimitKind};
 
 use crate::kinds::{self, FileRole, Language};
 use crate::snapshot::{CommittedFile, Snapshot};
@@ -136,7 +136,9 @@ impl UnparsedFiles {
 /// `None` if there is no such file.
 pub(super) fn unparsed_callers(snapshot: &Snapshot) -> Option<Limit> {
     let is_unparsed = |file: &&CommittedFile| match Language::of(&file.path) {
-        Some(_) => !file.outcome.is_read() || (file.role == FileRole::Generated && file.outcome == ExtractionOutcome::Degraded),
+        Some(_) => {
+            !file.outcome.is_read() || (file.role == FileRole::Generated && file.outcome == ExtractionOutcome::Degraded)
+        }
         None => kinds::unparsed_language(&file.path).is_some(),
     };
     let mut files = Vec::from_iter(snapshot.files().iter().filter(is_unparsed));

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use redlatch_brain_model::{Extraction, Lines, Symbol};
 
-use super::reach::{HOPS_MAX, ReachedFile};
+use super::name_matches::{HOPS_MAX, ReachedFile};
 use super::source::ParsedSource;
 use crate::error::Error;
 use crate::kinds::{self, FileRole, Language};
