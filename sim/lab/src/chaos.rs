@@ -1,5 +1,5 @@
 //! `redlatch chaos`: races REDs against landings, calls and promotions, and breaks hosts and links. It then checks
-//! redlatch's *promises*, such as "nothing that was acknowledged is lost", and writes a report.
+//! redlatch's promises, such as "nothing that was acknowledged is lost", and writes a report.
 //!
 //! ```text
 //!   sandbox ─▶ network, hosts ◀── faults ──┐
@@ -8,9 +8,8 @@
 //!                 └───┴───┴── observer ─▶ record ─▶ check ─▶ summary ─▶ page, JSON
 //! ```
 //!
-//! The diagram shows the modules. The *record* holds everything that the run has seen. The modules before the record
-//! act on the organism and write to the record, but judge nothing. The modules after the record are pure functions of
-//! it.
+//! The diagram shows the modules. Those before `record` act on the organism and write down what they see, but judge
+//! nothing. Those after it are pure functions of the record.
 //!
 //! `--week` and `--sweep` are separate kinds of run, which the modules `week` and `sweep` play and judge.
 
@@ -48,8 +47,8 @@ use redlatch_terminal::{Common, Done, output};
 use redlatch_types::time::rfc3339;
 
 use office::gitea::GiteaOptions;
-use sandbox::Reach;
-use schedule::Kind;
+use sandbox::SandboxKind;
+use schedule::FaultKind;
 
 /// The longest run. The disks of all hosts are kept in memory, and a longer run would fill the memory.
 const MINUTES_MAX: f64 = 240.0;
@@ -66,7 +65,7 @@ pub struct ChaosArguments {
     seed: Option<u64>,
     /// The kinds of faults, separated by commas. Default: all.
     #[arg(long, value_name = "KINDS", value_delimiter = ',', conflicts_with = "observe")]
-    faults: Vec<Kind>,
+    faults: Vec<FaultKind>,
     /// Number of nodes: 3 or 5.
     #[arg(long, default_value = "3", value_parser = nodes, conflicts_with = "observe")]
     nodes: u8,
@@ -88,7 +87,7 @@ pub struct ChaosArguments {
     #[command(flatten)]
     gitea: GiteaOptions,
     #[command(flatten)]
-    observed: observe::Observed,
+    observed: observe::ObserveOptions,
     /// The namespace of the command that has started this one in a sandbox.
     #[arg(long, hide = true, conflicts_with = "observe")]
     started_from: Option<PathBuf>,
@@ -113,10 +112,10 @@ pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
         return Ok(u8::from(!week.faults.is_empty()));
     }
     if let Some(cases) = arguments.sweep {
-        let Some(outside) = &arguments.started_from else { return sandbox::run_again_inside(Reach::Disks).await };
-        sandbox::check_inside(outside, Reach::Disks)?;
-        let choice = sweep::Choice { seed: arguments.seed, cases, words: &arguments.case };
-        let sweep = sweep::play(&choice, arguments.tool.clone(), &arguments.gitea).await?;
+        let Some(outside) = &arguments.started_from else { return sandbox::run_again_inside(SandboxKind::Disks).await };
+        sandbox::check_inside(outside, SandboxKind::Disks)?;
+        let selection = sweep::CaseSelection { seed: arguments.seed, cases, name_parts: &arguments.case };
+        let sweep = sweep::play(&selection, arguments.tool.clone(), &arguments.gitea).await?;
         common.print(&sweep, sweep::text)?;
         return Ok(u8::from(!sweep.faults.is_empty()));
     }
@@ -126,9 +125,9 @@ pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
         _ if arguments.observed.observe => observe::run(&arguments.observed, arguments.minutes, common).await?,
         // The user has started this process. It only starts the same command in a sandbox, which then takes the next
         // arm, and writes the report.
-        None => return sandbox::run_again_inside(Reach::DisksAndLinks).await,
+        None => return sandbox::run_again_inside(SandboxKind::DisksAndLinks).await,
         Some(outside) => {
-            sandbox::check_inside(outside, Reach::DisksAndLinks)?;
+            sandbox::check_inside(outside, SandboxKind::DisksAndLinks)?;
             let kinds = &arguments.faults;
             rounds::run(arguments.nodes, arguments.seed, kinds, arguments.minutes, &out).await?
         }

@@ -1,4 +1,4 @@
-//! `redlatch demo`: tells the README's story on a temporary development organism, and prints a timeline.
+//! `redlatch demo`: plays the README's example on a temporary development organism, and prints a timeline.
 //!
 //! ```text
 //!   the processes of `dev` ◀── land, red raise, audit: this tool, as an agent or a person would call it
@@ -78,7 +78,7 @@ pub async fn run(arguments: &DemoArguments, common: &Common) -> Done {
     let closed = cluster.close().await;
     let kept = if arguments.keep || played.is_err() || closed.is_err() { Some(folder.keep()) } else { None };
     if let Err(failure) = played.and(closed) {
-        let logs = kept.map(|it| it.join("organism/logs").display().to_string());
+        let logs = kept.map(|folder| folder.join("organism/logs").display().to_string());
         return Err(failure.hint(format!("the logs are in {}", logs.unwrap_or_default())));
     }
     if let Some(kept) = kept {

@@ -18,7 +18,7 @@ use clap::Args;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
-use redlatch_client::client::{SubjectSigner, Stamp, random};
+use redlatch_client::client::{Stamp, SubjectSigner, random};
 use redlatch_client::in_force::InForce;
 use redlatch_client::request::RequestIdentity;
 use redlatch_client::{Client, Failure, intent, refused, unexpected_answer};
@@ -32,7 +32,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, IntentDigest, SignatureScope, SubjectId};
 
-use super::load::{self, Load, Operation};
+use super::load::{self, Load, LoadOperation};
 
 /// How long a command is valid. This is short, so that the journal remembers few outcomes.
 const COMMAND_TTL_MS: u64 = 4_000;
@@ -42,12 +42,12 @@ const INTENT_TTL_MS: u64 = 60_000;
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Args)]
-pub(super) struct Append {
+pub(super) struct AppendBenchArguments {
     #[command(flatten)]
     load: Load,
 }
 
-pub(super) async fn run(arguments: &Append, common: &Common) -> Done {
+pub(super) async fn run(arguments: &AppendBenchArguments, common: &Common) -> Done {
     let load = &arguments.load;
     let clients = clients(common, load.clients).await?;
     let measured = load::run(load, clients, "append").await?;
@@ -60,7 +60,7 @@ pub(super) async fn run(arguments: &Append, common: &Common) -> Done {
 /// [`Failure`] if no node answers, or if the journal refuses the first intent.
 pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendClient>, Failure> {
     let client = common.current_client("agent").await?;
-    let proposer = Proposer::new(&client).await?;
+    let proposer = BenchProposer::new(&client).await?;
     if !proposer.is_decided_by_clause {
         note("the verifiers judge each intent meanwhile, because no policy clause decides it");
     }
@@ -69,7 +69,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendCli
     let leader = Vec::from_iter(super::leader(&client).await);
     let connections = super::connections(&client, &leader, count).await?;
     let stamp = client.stamp(COMMAND_TTL_MS).await?;
-    let context = Arc::new(Context {
+    let context = Arc::new(AppendContext {
         proposer,
         scope: stamp.scope,
         state_time: AtomicU64::new(stamp.state_time),
@@ -83,7 +83,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendCli
 /// The average size of the two commands that a client sends in turn.
 pub(super) async fn command_bytes(common: &Common) -> Result<usize, Failure> {
     let client = common.current_client("agent").await?;
-    let proposer = Proposer::new(&client).await?;
+    let proposer = BenchProposer::new(&client).await?;
     let stamp = client.stamp(COMMAND_TTL_MS).await?;
     let request = RequestIdentity::unrepeatable();
     let freeze = proposer.freeze(&stamp, &request);
@@ -96,20 +96,20 @@ pub(super) async fn command_bytes(common: &Common) -> Result<usize, Failure> {
 /// # Errors
 /// [`Failure`] if no node answers, or if the journal refuses a command.
 pub(super) async fn withdrawn_intent(client: &Client) -> Result<IntentDigest, Failure> {
-    let proposer = Proposer::new(client).await?;
+    let proposer = BenchProposer::new(client).await?;
     proposer.propose_and_withdraw(client).await
 }
 
 /// Signs the commands of the benchmark: it proposes the same landing again and again, and withdraws it.
-struct Proposer {
+struct BenchProposer {
     signer: SubjectSigner,
     proposal: ActionProposal,
     /// Whether a policy clause decides the proposal, not the verifiers.
     is_decided_by_clause: bool,
 }
 
-impl Proposer {
-    async fn new(client: &Client) -> Result<Proposer, Failure> {
+impl BenchProposer {
+    async fn new(client: &Client) -> Result<BenchProposer, Failure> {
         let (signer, in_force) = client.signer().await?;
         let now = client.signed_status().await?.record().state_time;
         let by_clause = landing_by_clause(&in_force, &signer.subject.subject_id, now);
@@ -119,7 +119,7 @@ impl Proposer {
             None => landing_by_grant(&in_force)?,
         };
         let proposal = intent::proposal(&signer, &in_force, payload, None, now)?;
-        Ok(Proposer { signer, proposal, is_decided_by_clause })
+        Ok(BenchProposer { signer, proposal, is_decided_by_clause })
     }
 
     async fn propose_and_withdraw(&self, client: &Client) -> Result<IntentDigest, Failure> {
@@ -158,7 +158,8 @@ fn landing_by_clause(in_force: &InForce, subject: &SubjectId, now: u64) -> Optio
     let scopes = in_force.constitution.policy_clauses().flat_map(|it| &it.resource_environment_scope);
     scopes.map(landing).find(|payload| {
         let action = classify(Ingress::Cli, payload, mode, clauses);
-        action.is_ok_and(|it| it.variant == AuthorityVariant::Policy) && in_force.grant(subject, payload, now).is_some()
+        action.is_ok_and(|action| action.variant == AuthorityVariant::Policy)
+            && in_force.grant(subject, payload, now).is_some()
     })
 }
 
@@ -172,7 +173,7 @@ fn landing_by_grant(in_force: &InForce) -> Result<ActionPayload, Failure> {
     })
 }
 
-/// The landing of a commit that does not exist, so that no one can carry it out.
+/// The landing of a commit that does not exist, so that no one can execute it.
 fn landing(scope: &ResourceScope) -> ActionPayload {
     ActionPayload::Land(LandPayload {
         resource: GitRef {
@@ -185,15 +186,15 @@ fn landing(scope: &ResourceScope) -> ActionPayload {
 }
 
 /// What all clients share.
-struct Context {
-    proposer: Proposer,
+struct AppendContext {
+    proposer: BenchProposer,
     scope: SignatureScope,
     /// State time in the latest signed status.
     state_time: AtomicU64,
     deadline: Duration,
 }
 
-impl Context {
+impl AppendContext {
     fn stamp(&self) -> Stamp {
         let state_time = self.state_time.load(Ordering::Relaxed);
         Stamp { scope: self.scope, state_time, expires_at: state_time + COMMAND_TTL_MS }
@@ -201,7 +202,7 @@ impl Context {
 }
 
 /// Keeps the state time in `context` up to date, until the last client has been dropped.
-async fn refresh_state_time(nodes: Nodes, context: Weak<Context>) {
+async fn refresh_state_time(nodes: Nodes, context: Weak<AppendContext>) {
     loop {
         world::sleep(STATUS_INTERVAL).await;
         let Some(context) = context.upgrade() else {
@@ -218,7 +219,7 @@ async fn refresh_state_time(nodes: Nodes, context: Weak<Context>) {
 /// Freezes an intent, withdraws it, freezes the next one, …
 pub(super) struct AppendClient {
     nodes: Nodes,
-    context: Arc<Context>,
+    context: Arc<AppendContext>,
     /// The intent to withdraw next.
     frozen: Option<IntentDigest>,
 }
@@ -230,7 +231,7 @@ impl AppendClient {
     }
 }
 
-impl Operation for AppendClient {
+impl LoadOperation for AppendClient {
     async fn perform(&mut self) -> Result<(), String> {
         let request = RequestIdentity::unrepeatable();
         let stamp = self.context.stamp();

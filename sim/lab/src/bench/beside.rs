@@ -7,12 +7,8 @@
 //!   three members of etcd on the same disk                   ─┴─▶ redlatch, etcd, etcd, redlatch ─▶ ratios
 //! ```
 //!
-//! The benchmark has several *parts*, such as landings or appends. One *run* of a part starts new processes with new
-//! data, and produces *rows* of the result table. Most rows divide a measured value by a reference value, such as git's
-//! time for the same work. A *target* is a bound for that ratio.
-//!
-//! Only the appends are compared with etcd. The two systems take short *turns* under the same load, because the speed
-//! of a disk changes within minutes.
+//! Each run of a part, such as landings or appends, starts new processes with new data. Only the appends are compared
+//! with etcd. The two systems take short turns under the same load, because the speed of a disk changes within minutes.
 //!
 //! If a part fails, or if the user stops the command, the finished parts are still printed.
 
@@ -32,14 +28,14 @@ use redlatch_base::file::Access;
 use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_client::answer::{ComparedRow, ComparedRun, BenchComparison};
+use redlatch_client::answer::{BenchComparison, ComparedRow, ComparedRun};
 use redlatch_terminal::{Common, Done, output};
 
 use super::etcd::{self, Etcd};
-use super::load::{self, Load, Operation};
-use super::organism::{Organism, until_stopped};
+use super::load::{self, Load, LoadOperation};
+use super::organism::{BenchOrganism, until_stopped};
 use super::{append, decide, queue, recovery, repository};
-use rows::{Target, row};
+use rows::{RatioTarget, row};
 
 /// Numbers of clients with which both systems are measured.
 const CLIENTS: [u16; 3] = [1, 64, 256];
@@ -70,20 +66,20 @@ const FAILURES_MAX: usize = 2;
 
 /// A system to compare with.
 #[derive(Clone, Copy, ValueEnum)]
-pub(super) enum System {
+pub(super) enum ComparedSystem {
     /// Three members of etcd. For the appends, the program etcd must be installed.
     Etcd,
 }
 
 /// The options of `--beside`.
 #[derive(Args)]
-pub(super) struct Options {
+pub(super) struct ComparisonOptions {
     /// With --beside: measure landings on a copy of this git repository. Default: a generated one with 1000 files.
     #[arg(long, value_name = "PATH", requires = "beside")]
     source: Option<PathBuf>,
     /// With --beside: measure only these parts. Most take one or two minutes.
     #[arg(long, value_name = "PART", value_enum, value_delimiter = ',', requires = "beside")]
-    only: Vec<Part>,
+    only: Vec<ComparisonPart>,
     /// With --beside: folder with the programs of an earlier build. The same run measures their processor time and
     /// memory. Without this option, these rows have no ratio.
     #[arg(long, value_name = "FOLDER", requires = "beside")]
@@ -98,7 +94,7 @@ pub(super) struct Options {
 
 /// A part of the benchmark, in the order of the measurement.
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
-enum Part {
+enum ComparisonPart {
     /// Landings and checks beside git.
     Landings,
     /// The landing of a rebase of 1,000 commits, beside git.
@@ -124,17 +120,20 @@ enum Part {
     Large,
 }
 
-/// The results of a part: its rows, and the measurement of each turn. Only the part `Appends` has turns.
-type Figures = (Vec<ComparedRow>, Vec<ComparedRun>);
+struct PartResult {
+    rows: Vec<ComparedRow>,
+    /// The measurement of each turn. Only the part `Appends` has turns.
+    turns: Vec<ComparedRun>,
+}
 
-impl Part {
+impl ComparisonPart {
     fn name(self) -> String {
         self.to_possible_value().map(|it| it.get_name().to_owned()).unwrap_or_default()
     }
 }
 
-impl Options {
-    fn has(&self, part: Part) -> bool {
+impl ComparisonOptions {
+    fn has(&self, part: ComparisonPart) -> bool {
         self.has_all() || self.only.contains(&part)
     }
 
@@ -144,13 +143,13 @@ impl Options {
 
     /// Returns how many runs of `part` to make. The queue always gets one run: most of its time is spent in a check
     /// that only sleeps, so one run is enough.
-    fn runs(&self, part: Part) -> usize {
-        if self.median && part != Part::Queue { MEDIAN_RUNS } else { 1 }
+    fn runs(&self, part: ComparisonPart) -> usize {
+        if self.median && part != ComparisonPart::Queue { MEDIAN_RUNS } else { 1 }
     }
 }
 
-pub(super) async fn run(options: &Options, common: &Common) -> Done {
-    if options.chart.is_some() && !options.has(Part::Appends) {
+pub(super) async fn run(options: &ComparisonOptions, common: &Common) -> Done {
+    if options.chart.is_some() && !options.has(ComparisonPart::Appends) {
         return Err(Failure::new(ExitCode::Usage, "--chart needs the appends").hint("add --only appends"));
     }
     // Check the chart's destination first, because the measurement takes minutes.
@@ -174,10 +173,10 @@ pub(super) async fn run(options: &Options, common: &Common) -> Done {
 }
 
 /// Returns a comparison that describes the date, the build and the machine, and has no rows yet.
-async fn empty_comparison(options: &Options) -> Result<BenchComparison, Failure> {
+async fn empty_comparison(options: &ComparisonOptions) -> Result<BenchComparison, Failure> {
     let machine = machine::describe(&std::env::current_dir().unwrap_or_default(), machine::load());
     let version = match etcd::version().await {
-        Err(_) if !options.has(Part::Appends) => "(not needed)".to_owned(),
+        Err(_) if !options.has(ComparisonPart::Appends) => "(not needed)".to_owned(),
         version => version?,
     };
     let now = output::time(world::now_unix_ms());
@@ -199,16 +198,16 @@ async fn empty_comparison(options: &Options) -> Result<BenchComparison, Failure>
 
 /// Adds each finished part to `comparison`. Continues after a failed part, and returns the first failure.
 async fn measure_parts(
-    options: &Options,
+    options: &ComparisonOptions,
     earlier: Option<&Path>,
     common: &Common,
     comparison: &mut BenchComparison,
 ) -> Done {
     let mut result = Ok(0);
-    for &part in Part::value_variants().iter().filter(|it| options.has(**it)) {
+    for &part in ComparisonPart::value_variants().iter().filter(|it| options.has(**it)) {
         let name = part.name();
         match median_of(&name, options.runs(part), async || measure_part(part, options, earlier, common).await).await {
-            Ok((rows, turns)) => {
+            Ok(PartResult { rows, turns }) => {
                 comparison.rows.extend(rows);
                 comparison.runs.extend(turns);
             }
@@ -226,8 +225,8 @@ async fn measure_parts(
 async fn median_of(
     name: &str,
     runs: usize,
-    mut run_once: impl AsyncFnMut() -> Result<Figures, Failure>,
-) -> Result<Figures, Failure> {
+    mut run_once: impl AsyncFnMut() -> Result<PartResult, Failure>,
+) -> Result<PartResult, Failure> {
     let mut tables = Vec::new();
     let mut all_turns = Vec::new();
     let mut failures = 0;
@@ -237,7 +236,7 @@ async fn median_of(
         let outcome = run_once().await;
         let seconds = begun.elapsed().as_secs();
         match outcome {
-            Ok((rows, turns)) => {
+            Ok(PartResult { rows, turns }) => {
                 output::note(&format!("{title}, took {seconds} s\n{}", rows::table(&rows)));
                 tables.push(rows);
                 all_turns.extend(turns);
@@ -251,41 +250,41 @@ async fn median_of(
             }
         }
     }
-    Ok((rows::medians(tables), all_turns))
+    Ok(PartResult { rows: rows::medians(tables), turns: all_turns })
 }
 
 /// One run of a part.
 async fn measure_part(
-    part: Part,
-    options: &Options,
+    part: ComparisonPart,
+    options: &ComparisonOptions,
     earlier: Option<&Path>,
     common: &Common,
-) -> Result<Figures, Failure> {
+) -> Result<PartResult, Failure> {
     let rows = match part {
-        Part::Landings => repository::rows(options.source.as_deref(), common).await?,
-        Part::Large => vec![repository::large_row(common).await?],
-        Part::Rebase => vec![repository::rebase_row(common).await?],
-        Part::Queue => queue::rows(common).await?,
+        ComparisonPart::Landings => repository::rows(options.source.as_deref(), common).await?,
+        ComparisonPart::Large => vec![repository::large_row(common).await?],
+        ComparisonPart::Rebase => vec![repository::rebase_row(common).await?],
+        ComparisonPart::Queue => queue::rows(common).await?,
         // This part returns its turns as well as its rows.
-        Part::Appends => return appends(options, common).await,
-        Part::Order => ballots::rows(common).await?,
-        Part::Red => stop::rows(common).await?,
-        Part::Processor => costs::decision_rows(earlier).await?.into(),
-        Part::Idle => vec![costs::idle_row(earlier).await?],
-        Part::Decisions => {
-            let organism = Organism::start().await?;
+        ComparisonPart::Appends => return appends(options, common).await,
+        ComparisonPart::Order => ballots::rows(common).await?,
+        ComparisonPart::Red => stop::rows(common).await?,
+        ComparisonPart::Processor => costs::decision_rows(earlier).await?.into(),
+        ComparisonPart::Idle => vec![costs::idle_row(earlier).await?],
+        ComparisonPart::Decisions => {
+            let organism = BenchOrganism::start().await?;
             let organism_options = organism.common(common);
             vec![decision_latency(&organism_options).await?, decision_throughput(&organism_options).await?]
         }
-        Part::Recovery => vec![next_commit(&mut Organism::start().await?, common).await?],
+        ComparisonPart::Recovery => vec![next_commit(&mut BenchOrganism::start().await?, common).await?],
     };
-    Ok((rows, Vec::new()))
+    Ok(PartResult { rows, turns: Vec::new() })
 }
 
 /// Compares redlatch's appends with etcd's puts, while all processes except the nodes are paused. If the user has not
-/// limited the benchmark with `--only`, measures a second time with all processes running (*awake*).
-async fn appends(options: &Options, common: &Common) -> Result<Figures, Failure> {
-    let mut organism = Organism::start().await?;
+/// limited the benchmark with `--only`, measures a second time with all processes running.
+async fn appends(options: &ComparisonOptions, common: &Common) -> Result<PartResult, Failure> {
+    let mut organism = BenchOrganism::start().await?;
     let organism_options = organism.common(common);
     let etcd = Etcd::start(&organism).await?;
     organism.pause(&NON_NODE_PROCESSES);
@@ -299,12 +298,12 @@ async fn appends(options: &Options, common: &Common) -> Result<Figures, Failure>
     }
     let mut rows = rows::beside_etcd(&turns);
     rows.push(rows::peak_memory("appends", &organism.pids()));
-    Ok((rows, turns))
+    Ok(PartResult { rows, turns })
 }
 
 /// Measures both systems in turns, for each number of clients. Returns one measurement for each turn.
 async fn take_turns(
-    organism: &Organism,
+    organism: &BenchOrganism,
     etcd: &Etcd,
     organism_options: &Common,
     all_awake: bool,
@@ -338,7 +337,7 @@ fn closed_loop(clients: u16) -> Load {
 }
 
 /// Puts load on one system. `cpu_seconds` returns the processor time that its processes have used so far.
-async fn measure<O: Operation>(
+async fn measure<O: LoadOperation>(
     load: &Load,
     clients: Vec<O>,
     system: &'static str,
@@ -395,8 +394,9 @@ async fn decision_latency(organism_options: &Common) -> Result<ComparedRow, Fail
         "quorum decision p50, freeze to COMMIT",
         " ms",
         times.p50_ms,
-        (times.parts_ms, "cryptography, syncs, journal entries"),
-        Target::AtMost(2.0),
+        times.parts_ms,
+        "cryptography, syncs, journal entries",
+        RatioTarget::AtMost(2.0),
     ))
 }
 
@@ -404,26 +404,28 @@ async fn decision_latency(organism_options: &Common) -> Result<ComparedRow, Fail
 /// consisted only of its cryptography.
 async fn decision_throughput(organism_options: &Common) -> Result<ComparedRow, Failure> {
     let times = decide::measure(&closed_loop(DECIDING_CLIENTS), organism_options).await?;
-    let cores = std::thread::available_parallelism().map_or(1, |it| u16::try_from(it.get()).unwrap_or(u16::MAX));
+    let cores = std::thread::available_parallelism().map_or(1, |count| u16::try_from(count.get()).unwrap_or(u16::MAX));
     Ok(row(
         format!("quorum decisions per second, {DECIDING_CLIENTS} clients"),
         "/s",
         times.decisions_per_second,
-        (f64::from(cores) * 1_000.0 / times.cryptography_ms, "their cryptography alone"),
-        Target::Open,
+        f64::from(cores) * 1_000.0 / times.cryptography_ms,
+        "their cryptography alone",
+        RatioTarget::Unbounded,
     ))
 }
 
 /// The longest time without a commit after the leader was killed.
-async fn next_commit(organism: &mut Organism, common: &Common) -> Result<ComparedRow, Failure> {
+async fn next_commit(organism: &mut BenchOrganism, common: &Common) -> Result<ComparedRow, Failure> {
     let times = recovery::measure(organism, common, KILLS).await?;
     let allowed_ms = times.lease_ms + times.election_max_ms;
     Ok(row(
         "leader killed to next commit, longest",
         " ms",
         times.max_ms,
-        (allowed_ms, "lease and longest election timeout"),
-        Target::AtMost(1.2),
+        allowed_ms,
+        "lease and longest election timeout",
+        RatioTarget::AtMost(1.2),
     ))
 }
 
@@ -434,11 +436,14 @@ mod tests {
     /// The ratios of three runs. Each run has the next of these values, and fails at `None`.
     async fn ratios(values: &[Option<f64>]) -> Result<Vec<f64>, Failure> {
         let mut values = values.iter().copied();
-        let run_once = async || -> Result<Figures, Failure> {
+        let run_once = async || -> Result<PartResult, Failure> {
             let value = values.next().expect("no further run").ok_or_else(|| Failure::new(ExitCode::Error, "lost"))?;
-            Ok((vec![row("time", "", value, (1.0, "idle"), Target::Open)], Vec::new()))
+            Ok(PartResult {
+                rows: vec![row("time", "", value, 1.0, "idle", RatioTarget::Unbounded)],
+                turns: Vec::new(),
+            })
         };
-        let (mut rows, _) = median_of("part", MEDIAN_RUNS, run_once).await?;
+        let mut rows = median_of("part", MEDIAN_RUNS, run_once).await?.rows;
         Ok(rows.remove(0).ratios)
     }
 

@@ -6,10 +6,10 @@
 //! ```
 //!
 //! Every intent proposes the same real commit for a new branch, so each verifier judges the commit again. The landings
-//! are never carried out. The git gate never claims them, so the journal frees each branch a minute after COMMIT.
+//! are never executed. The git gate never claims them, so the journal frees each branch a minute after COMMIT.
 //!
-//! Afterwards the benchmark times the *parts* of a decision separately: cryptography, syncs and journal entries. The
-//! reported ratio says how much longer a decision takes than the sum of these parts.
+//! Afterwards the benchmark times the cryptography, syncs and journal entries of a decision separately. The reported
+//! ratio says how much longer a decision takes than their sum.
 
 pub(super) mod candidate;
 mod cryptography;
@@ -24,7 +24,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
 use redlatch_client::answer::DecisionTimes;
-use redlatch_client::client::{SubjectSigner, Stamp};
+use redlatch_client::client::{Stamp, SubjectSigner};
 use redlatch_client::request::RequestIdentity;
 use redlatch_client::{Failure, intent};
 use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
@@ -34,11 +34,11 @@ use redlatch_types::IntentDigest;
 use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{ActionPayload, ActionProposal, Text, Withdrawal};
 
-use super::load::{self, Load, Operation};
+use super::load::{self, Load, LoadOperation};
 use super::ms;
-use candidate::{Candidate, new_branch};
-use follower::{Follower, Outcome};
-use parts::Parts;
+use candidate::{BenchCandidate, new_branch};
+use follower::{AwaitedOutcome, EventWaiter};
+use parts::DecisionParts;
 
 /// How long commands and intents are valid. No run takes longer.
 const TTL_MS: u64 = 60 * 60 * 1_000;
@@ -50,12 +50,12 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(40);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
-pub(super) struct Decide {
+pub(super) struct DecideBenchArguments {
     #[command(flatten)]
     load: Load,
 }
 
-pub(super) async fn run(arguments: &Decide, common: &Common) -> Done {
+pub(super) async fn run(arguments: &DecideBenchArguments, common: &Common) -> Done {
     let load = &arguments.load;
     if load.clients > 1 {
         note("several decisions wait for each other: for the ratio, use --clients 1");
@@ -83,7 +83,7 @@ pub(super) async fn measure(load: &Load, common: &Common) -> Result<DecisionTime
         Failure::new(ExitCode::Unavailable, text)
             .hint("check with redlatch status that the sentinel and the verifiers run")
     })?;
-    let parts = Parts::measure(common, &client, &folder, decided).await?;
+    let parts = DecisionParts::measure(common, &client, &folder, decided).await?;
     let p50_ms = measured.ms(0.5);
     let parts_ms = ms(parts.sum());
     Ok(DecisionTimes {
@@ -128,14 +128,14 @@ fn text(answer: &DecisionTimes) -> String {
 }
 
 /// What all clients share.
-struct Context {
+struct DecideContext {
     signer: SubjectSigner,
     /// The template of all proposals. For each intent, a client changes only the branch.
     proposal: ActionProposal,
-    candidate: Candidate,
+    candidate: BenchCandidate,
     stamp: Stamp,
     deadline: Duration,
-    decisions: Follower<IntentDigest>,
+    decisions: EventWaiter<IntentDigest>,
     /// The first intent that was decided. It is the sample on which the parts of a decision are measured.
     decided: OnceLock<IntentDigest>,
 }
@@ -148,7 +148,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<DecideCli
     let client = common.current_client("agent").await?;
     let (signer, in_force) = client.signer().await?;
     note("landing a first commit, which all intents propose again");
-    let candidate = Candidate::create(common, &client, &signer).await?;
+    let candidate = BenchCandidate::create(common, &client, &signer).await?;
     client.restart_deadline();
     let stamp = client.stamp(TTL_MS).await?;
     let payload = ActionPayload::Land(candidate.landing(&new_branch()));
@@ -159,13 +159,13 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<DecideCli
     let tree_size = client.signed_status().await?.record().tree_size;
     let leader = Vec::from_iter(super::leader(&client).await);
     let connections = super::connections(&client, &leader, count).await?;
-    let context = Arc::new(Context {
+    let context = Arc::new(DecideContext {
         signer,
         proposal,
         candidate,
         stamp,
         deadline: client.deadline(),
-        decisions: Follower::start(&client.nodes, tree_size, decision),
+        decisions: EventWaiter::start(&client.nodes, tree_size, decision),
         decided: OnceLock::new(),
     });
     let new_client = |nodes| DecideClient { nodes, context: Arc::clone(&context) };
@@ -173,7 +173,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<DecideCli
 }
 
 /// If this event commits or aborts an intent, returns the intent and that outcome.
-fn decision(event: &Event) -> Option<(IntentDigest, Outcome)> {
+fn decision(event: &Event) -> Option<(IntentDigest, AwaitedOutcome)> {
     match event {
         Event::Committed { marker } => Some((marker.intent_digest, Ok(()))),
         Event::Aborted { intent_digest: intent, .. } => Some((*intent, Err("aborted"))),
@@ -184,10 +184,10 @@ fn decision(event: &Event) -> Option<(IntentDigest, Outcome)> {
 /// Freezes an intent and waits for its COMMIT, again and again.
 pub(super) struct DecideClient {
     nodes: Nodes,
-    context: Arc<Context>,
+    context: Arc<DecideContext>,
 }
 
-impl Operation for DecideClient {
+impl LoadOperation for DecideClient {
     async fn perform(&mut self) -> Result<(), String> {
         let intent = self.freeze().await?;
         let outcome = self.wait_for_commit(intent).await;
@@ -267,7 +267,8 @@ mod tests {
     fn an_aborted_intent_counts_as_an_error() {
         let intent = IntentDigest(Digest::of(b"intent"));
         let transaction = TransactionId(Digest::of(b"transaction"));
-        let aborted = Event::Aborted { transaction_id: transaction, intent_digest: intent, reason: AbortReason::Expired };
+        let aborted =
+            Event::Aborted { transaction_id: transaction, intent_digest: intent, reason: AbortReason::Expired };
         assert_eq!(decision(&aborted), Some((intent, Err("aborted"))));
     }
 }

@@ -35,8 +35,8 @@ use tonic::Request;
 use tonic::client::Grpc;
 use tonic_prost::ProstCodec;
 
-use super::load::Operation;
-use super::organism::{Organism, STARTS_MAX, lost_port};
+use super::load::LoadOperation;
+use super::organism::{BenchOrganism, STARTS_MAX, lost_port};
 use super::usage;
 
 const PROGRAM: &str = "etcd";
@@ -62,7 +62,7 @@ struct PutRequest {
 
 /// A request without fields, or a response whose fields the benchmark ignores.
 #[derive(Clone, PartialEq, Message)]
-struct Nothing {}
+struct EmptyMessage {}
 
 #[derive(Clone, PartialEq, Message)]
 struct ResponseHeader {
@@ -82,11 +82,11 @@ struct StatusResponse {
 /// Three members that this command has started. Dropping this value stops them. The organism's temporary folder
 /// contains their data.
 pub(super) struct Etcd {
-    members: Vec<Member>,
+    members: Vec<EtcdMember>,
     dialer: Dialer,
 }
 
-struct Member {
+struct EtcdMember {
     identity: PeerIdentity,
     /// Where it listens for clients.
     address: SocketAddr,
@@ -94,7 +94,7 @@ struct Member {
 }
 
 /// Where one member keeps its files and listens.
-struct Place {
+struct MemberLayout {
     identity: PeerIdentity,
     folder: PathBuf,
     clients: SocketAddr,
@@ -126,7 +126,7 @@ impl Etcd {
     ///
     /// # Errors
     /// [`Failure`] if a member does not start, or if they elect no leader in time.
-    pub(super) async fn start(organism: &Organism) -> Result<Etcd, Failure> {
+    pub(super) async fn start(organism: &BenchOrganism) -> Result<Etcd, Failure> {
         // Try again if another program has taken one of the chosen ports.
         let mut starts = 1;
         loop {
@@ -141,7 +141,7 @@ impl Etcd {
     async fn try_start(organism: &Path, folder: &Path) -> Result<Etcd, Failure> {
         let genesis = setup::read_genesis(&organism.join("genesis.cbor"))?;
         let id = genesis.record().organism_id();
-        let places = places(id, folder)?;
+        let layouts = layouts(id, folder)?;
         let authority = CertificateAuthority::open(&organism.join("authority"))?;
         let mut tls = Tls {
             organism: id.to_string(),
@@ -150,20 +150,20 @@ impl Etcd {
             authority: organism.join("authority/ca.pem"),
             ..Tls::default()
         };
-        for place in &places {
-            let spki = authority.issue_for_loopback(&place.identity, &place.folder)?;
-            tls.pins.insert(place.identity.short(), vec![spki.to_string()]);
+        for layout in &layouts {
+            let spki = authority.issue_for_loopback(&layout.identity, &layout.folder)?;
+            tls.pins.insert(layout.identity.short(), vec![spki.to_string()]);
         }
-        let start = |place: &Place| -> Result<Member, Failure> {
-            let command = command(place, &places, &tls.authority);
-            Ok(Member {
-                identity: place.identity.clone(),
-                address: place.clients,
-                child: Child::start(&place.identity.name, command, folder)?,
+        let start = |layout: &MemberLayout| -> Result<EtcdMember, Failure> {
+            let command = command(layout, &layouts, &tls.authority);
+            Ok(EtcdMember {
+                identity: layout.identity.clone(),
+                address: layout.clients,
+                child: Child::start(&layout.identity.name, command, folder)?,
             })
         };
         let mut etcd = Etcd {
-            members: places.iter().map(start).collect::<Result<_, _>>()?,
+            members: layouts.iter().map(start).collect::<Result<_, _>>()?,
             dialer: Dialer::new(Credentials::load(&tls)?),
         };
         etcd.until_leader().await?;
@@ -189,13 +189,13 @@ impl Etcd {
     }
 
     /// Returns the member that reports itself as the leader, if any member does.
-    async fn leader(&self) -> Result<Option<&Member>, Failure> {
+    async fn leader(&self) -> Result<Option<&EtcdMember>, Failure> {
         for member in &self.members {
             let mut grpc = self.connection(member)?;
-            let status = call::<_, StatusResponse>(&mut grpc, STATUS, Nothing {}).await;
-            let leads = |it: StatusResponse| {
-                let own_id = it.header.map(|header| header.member_id);
-                it.leader != 0 && own_id == Some(it.leader)
+            let status = call::<_, StatusResponse>(&mut grpc, STATUS, EmptyMessage {}).await;
+            let leads = |status: StatusResponse| {
+                let own_id = status.header.map(|header| header.member_id);
+                status.leader != 0 && own_id == Some(status.leader)
             };
             // A member that does not answer yet does not lead.
             if status.is_ok_and(leads) {
@@ -205,7 +205,7 @@ impl Etcd {
         Ok(None)
     }
 
-    fn connection(&self, member: &Member) -> Result<Grpc<LinkChannel>, Failure> {
+    fn connection(&self, member: &EtcdMember) -> Result<Grpc<LinkChannel>, Failure> {
         let address = member.address.to_string();
         let link = self.dialer.channel(&address, &member.identity)?;
         Ok(Grpc::new(link.channel()))
@@ -228,7 +228,9 @@ impl Etcd {
         let mut clients: Vec<PutClient> = (0..count).map(client).collect::<Result<_, _>>()?;
         for client in &mut clients {
             // Connect before the measurement. If this fails, the first put connects.
-            call::<_, Nothing>(&mut client.grpc, STATUS, Nothing {}).await.ignore("the first put connects instead");
+            call::<_, EmptyMessage>(&mut client.grpc, STATUS, EmptyMessage {})
+                .await
+                .ignore("the first put connects instead");
         }
         Ok(clients)
     }
@@ -251,31 +253,32 @@ fn no_leader() -> Failure {
 }
 
 /// A folder and free ports for each member.
-fn places(organism: OrganismId, folder: &Path) -> Result<Vec<Place>, Failure> {
+fn layouts(organism: OrganismId, folder: &Path) -> Result<Vec<MemberLayout>, Failure> {
     let addresses = configs::free_addresses(2 * MEMBERS)?;
-    let place = |(number, ports): (usize, &[SocketAddr; 2])| -> Result<Place, Failure> {
+    let layout = |(number, ports): (usize, &[SocketAddr; 2])| -> Result<MemberLayout, Failure> {
         let name = format!("{PROGRAM}-{}", number + 1);
         let identity = PeerIdentity::new(organism, Role::Node, name.as_str());
-        Ok(Place {
+        Ok(MemberLayout {
             identity: identity.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?,
             folder: folder.join(name),
             clients: ports[0],
             peers: ports[1],
         })
     };
-    addresses.as_chunks::<2>().0.iter().enumerate().map(place).collect()
+    addresses.as_chunks::<2>().0.iter().enumerate().map(layout).collect()
 }
 
 /// The command that starts one member. Members and clients must show certificates, as in redlatch.
-fn command(place: &Place, all: &[Place], authority: &Path) -> Command {
-    let cluster: Vec<String> = all.iter().map(|it| format!("{}=https://{}", it.identity.name, it.peers)).collect();
-    let clients = format!("https://{}", place.clients);
-    let peers = format!("https://{}", place.peers);
-    let certificate = place.folder.join("tls.pem");
-    let key = place.folder.join("tls.key");
+fn command(layout: &MemberLayout, all: &[MemberLayout], authority: &Path) -> Command {
+    let cluster: Vec<String> =
+        all.iter().map(|member| format!("{}=https://{}", member.identity.name, member.peers)).collect();
+    let clients = format!("https://{}", layout.clients);
+    let peers = format!("https://{}", layout.peers);
+    let certificate = layout.folder.join("tls.pem");
+    let key = layout.folder.join("tls.key");
     let mut command = Command::new(PROGRAM);
     command
-        .args(["--name", &place.identity.name])
+        .args(["--name", &layout.identity.name])
         .args(["--initial-cluster", &cluster.join(",")])
         .args(["--listen-client-urls", &clients])
         .args(["--advertise-client-urls", &clients])
@@ -284,7 +287,7 @@ fn command(place: &Place, all: &[Place], authority: &Path) -> Command {
         .args(["--client-cert-auth", "--peer-client-cert-auth"])
         .args(["--quota-backend-bytes", DATABASE_MAX]);
     for (option, path) in [
-        ("--data-dir", &*place.folder.join("data")),
+        ("--data-dir", &*layout.folder.join("data")),
         ("--cert-file", &certificate),
         ("--key-file", &key),
         ("--trusted-ca-file", authority),
@@ -306,11 +309,11 @@ pub(super) struct PutClient {
     value: Vec<u8>,
 }
 
-impl Operation for PutClient {
+impl LoadOperation for PutClient {
     async fn perform(&mut self) -> Result<(), String> {
         self.puts += 1;
         let put = PutRequest { key: format!("{}/{}", self.name, self.puts).into_bytes(), value: self.value.clone() };
-        call::<_, Nothing>(&mut self.grpc, PUT, put).await?;
+        call::<_, EmptyMessage>(&mut self.grpc, PUT, put).await?;
         Ok(())
     }
 }

@@ -15,7 +15,7 @@ use redlatch_client::Failure;
 use redlatch_client::answer::VerifiedJournal;
 
 use super::decide::candidate::{failure, redlatch, run};
-use super::organism::Organism;
+use super::organism::BenchOrganism;
 use super::usage::resident_bytes;
 
 /// Time between two readings of the memory.
@@ -23,7 +23,7 @@ const READ_INTERVAL: Duration = Duration::from_millis(50);
 const VERIFY: &str = "redlatch journal verify";
 
 /// How `journal verify` did on an export.
-pub(super) struct Verification {
+pub(super) struct VerifyCost {
     pub(super) leaves: u64,
     pub(super) leaves_per_second: u64,
     /// The highest resident memory of the process, among the readings taken while it ran.
@@ -31,7 +31,7 @@ pub(super) struct Verification {
 }
 
 /// Exports the journal beside the organism's folder, and verifies the export. A repeated export adds the new leaves.
-pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure> {
+pub(super) async fn verify(organism: &BenchOrganism) -> Result<VerifyCost, Failure> {
     let folder = organism.folder().with_file_name("export");
     let folder = folder.display().to_string();
     let export = redlatch(organism.folder(), &["journal", "export", &folder])?;
@@ -59,7 +59,7 @@ pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure>
     }
     let answer: VerifiedJournal = serde_json::from_slice(&output.stdout).map_err(|error| cannot_run(&error))?;
     let leaves = answer.leaves.0;
-    Ok(Verification { leaves, leaves_per_second: per_second(leaves, elapsed), memory_bytes })
+    Ok(VerifyCost { leaves, leaves_per_second: per_second(leaves, elapsed), memory_bytes })
 }
 
 fn per_second(leaves: u64, elapsed: Duration) -> u64 {

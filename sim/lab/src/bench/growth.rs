@@ -4,9 +4,8 @@
 //!   256 clients write actions ─▶ 10,000 ─▶ measure ─▶ 100,000 ─▶ measure ─▶ 1,000,000 ─▶ measure ─▶ table, curves
 //! ```
 //!
-//! Each action is an intent that is frozen and then withdrawn. Such an action is *finished*: the journal keeps it on
-//! disk, but nothing needs it any more. So only the disk space should grow with the number of actions, and not the
-//! memory or the latencies.
+//! Each action is an intent that is frozen and then withdrawn. The journal keeps it on disk, but nothing needs it any
+//! more. So only the disk space should grow with the number of actions, and not the memory or the latencies.
 
 mod count;
 
@@ -26,8 +25,8 @@ use redlatch_terminal::{Common, Done};
 use redlatch_types::policy::RequiredSigners;
 
 use super::beside::rows::table;
-use super::load::{self, Load, Measured};
-use super::organism::Organism;
+use super::load::{self, Load, LoadResult};
+use super::organism::BenchOrganism;
 use super::svg::{self, Curve};
 use super::{append, export, leader, median, ms};
 
@@ -48,7 +47,7 @@ const RECEIPT_TIMEOUT: Duration = Duration::from_secs(10);
 const SNAPSHOT_RECORD: &str = "stored a snapshot";
 
 #[derive(Args)]
-pub(super) struct Growth {
+pub(super) struct GrowthBenchArguments {
     /// Finished actions in the last measurement. There is one measurement at each power of ten from 10000 on.
     #[arg(
         long,
@@ -65,9 +64,8 @@ pub(super) struct Growth {
     count: bool,
 }
 
-/// The organism that is measured.
-struct Measuring {
-    organism: Organism,
+struct GrowingOrganism {
+    organism: BenchOrganism,
     common: Common,
     client: Client,
     /// A node that runs all the time.
@@ -78,7 +76,7 @@ struct Measuring {
     disk_before: u64,
 }
 
-pub(super) async fn run(arguments: &Growth, common: &Common) -> Done {
+pub(super) async fn run(arguments: &GrowthBenchArguments, common: &Common) -> Done {
     if arguments.count {
         let rows = count::rows(arguments.to, common).await?;
         output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
@@ -87,13 +85,13 @@ pub(super) async fn run(arguments: &Growth, common: &Common) -> Done {
     // Check the picture's destination first, because the measurement takes many minutes.
     let picture = arguments.out.as_deref().map(output::destination);
     let picture = picture.transpose()?;
-    let mut measuring = Measuring::start(&InitOptions::for_benchmarks()?, common).await?;
+    let mut growing = GrowingOrganism::start(&InitOptions::for_benchmarks()?, common).await?;
     let mut actions = 0;
     let mut points = Vec::new();
     for target in targets(arguments.to) {
-        actions += measuring.write_actions(target.saturating_sub(actions)).await?;
+        actions += growing.write_actions(target.saturating_sub(actions)).await?;
         note(&format!("measuring at {actions} finished actions"));
-        points.push(measuring.measure(actions).await?);
+        points.push(growing.measure(actions).await?);
     }
     let report = GrowthReport { clients: FEW_CLIENTS, points };
     if let Some(picture) = picture {
@@ -109,9 +107,9 @@ fn targets(to: u64) -> impl Iterator<Item = u64> {
     powers.take_while(move |it| *it <= to)
 }
 
-impl Measuring {
-    async fn start(shape: &InitOptions, common: &Common) -> Result<Measuring, Failure> {
-        let organism = Organism::start_as(shape).await?;
+impl GrowingOrganism {
+    async fn start(shape: &InitOptions, common: &Common) -> Result<GrowingOrganism, Failure> {
+        let organism = BenchOrganism::start_as(shape).await?;
         let common = organism.common(common);
         let client = common.current_client("agent").await?;
         // Measure followers, so that the restart causes no election.
@@ -120,7 +118,7 @@ impl Measuring {
             Some("n2") => ("n1", "n3"),
             _ => ("n1", "n2"),
         };
-        Ok(Measuring { disk_before: organism.disk_bytes(running), organism, common, client, running, restarted })
+        Ok(GrowingOrganism { disk_before: organism.disk_bytes(running), organism, common, client, running, restarted })
     }
 
     /// Writes at least this many finished actions. Returns their number.
@@ -129,7 +127,7 @@ impl Measuring {
         let mut seconds = FIRST_WRITE_S;
         while written < wanted {
             let warmup = 0;
-            let measured = self.append(WRITERS, (warmup, seconds), "write").await?;
+            let measured = self.append(WRITERS, warmup, seconds, "write").await?;
             // Each action takes two appends: the freeze and the withdrawal.
             let actions = measured.latencies.len() / 2;
             written += actions;
@@ -146,9 +144,10 @@ impl Measuring {
     async fn append(
         &self,
         clients: u16,
-        (warmup, seconds): (u32, u32),
+        warmup: u32,
+        seconds: u32,
         label: &'static str,
-    ) -> Result<Measured, Failure> {
+    ) -> Result<LoadResult, Failure> {
         let load = Load { clients, rate: None, seconds, warmup };
         let operations = append::clients(&self.common, clients).await?;
         let measured = load::run(&load, operations, label).await?;
@@ -168,7 +167,7 @@ impl Measuring {
         let disk_per_action = disk.saturating_sub(self.disk_before) / actions.max(1);
         let warmup = 2;
         let seconds = 10;
-        let commits = self.append(FEW_CLIENTS, (warmup, seconds), "commit").await?;
+        let commits = self.append(FEW_CLIENTS, warmup, seconds, "commit").await?;
         let proof = self.receipt_time().await?;
         self.organism.kill(self.restarted).await?;
         let restart = self.organism.restart(self.restarted).await?;
@@ -180,8 +179,8 @@ impl Measuring {
             p99_ms: commits.ms(0.99),
             memory_bytes: Decimal(memory),
             restart_ms: ms(restart),
-            snapshot_bytes: snapshot.map(|(bytes, _)| Decimal(bytes)),
-            snapshot_ms: snapshot.map(|(_, elapsed)| ms(elapsed)),
+            snapshot_bytes: snapshot.map(|it| Decimal(it.bytes)),
+            snapshot_ms: snapshot.map(|it| ms(it.time_to_store)),
             proof_ms: ms(proof),
             disk_bytes_per_action: Decimal(disk_per_action),
             verified_leaves: Decimal(verified.leaves),
@@ -205,10 +204,18 @@ impl Measuring {
     }
 }
 
-/// Size of the last snapshot in a node's log in bytes, and the time that the node needed to store it.
-fn last_snapshot(log: &str) -> Option<(u64, Duration)> {
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct LoggedSnapshot {
+    bytes: u64,
+    time_to_store: Duration,
+}
+
+fn last_snapshot(log: &str) -> Option<LoggedSnapshot> {
     let record = super::log::records(log, SNAPSHOT_RECORD).next_back()?;
-    Some((record.number("bytes")?, Duration::from_micros(record.number("microseconds")?)))
+    Some(LoggedSnapshot {
+        bytes: record.number("bytes")?,
+        time_to_store: Duration::from_micros(record.number("microseconds")?),
+    })
 }
 
 /// Converts bytes to whole KiB.
@@ -222,20 +229,20 @@ fn text(report: &GrowthReport) -> String {
     let rows: Vec<Vec<String>> = report
         .points
         .iter()
-        .map(|it| {
-            let size = it.snapshot_bytes.map(|bytes| format!("{:.0} KiB", kib(bytes)));
+        .map(|point| {
+            let size = point.snapshot_bytes.map(|bytes| format!("{:.0} KiB", kib(bytes)));
             vec![
-                it.actions.to_string(),
-                format!("{:.1} ms", it.p99_ms),
-                format!("{:.0} MiB", kib(it.memory_bytes) / 1024.0),
-                format!("{:.0} ms", it.restart_ms),
+                point.actions.to_string(),
+                format!("{:.1} ms", point.p99_ms),
+                format!("{:.0} MiB", kib(point.memory_bytes) / 1024.0),
+                format!("{:.0} ms", point.restart_ms),
                 optional(size),
-                optional(it.snapshot_ms.map(|ms| format!("{ms:.1} ms"))),
-                format!("{:.2} ms", it.proof_ms),
-                format!("{} bytes", it.disk_bytes_per_action),
-                it.verified_leaves.to_string(),
-                format!("{}/s", it.verified_per_second),
-                format!("{:.0} MiB", kib(it.verify_memory_bytes) / 1024.0),
+                optional(point.snapshot_ms.map(|ms| format!("{ms:.1} ms"))),
+                format!("{:.2} ms", point.proof_ms),
+                format!("{} bytes", point.disk_bytes_per_action),
+                point.verified_leaves.to_string(),
+                format!("{}/s", point.verified_per_second),
+                format!("{:.0} MiB", kib(point.verify_memory_bytes) / 1024.0),
             ]
         })
         .collect();
@@ -263,18 +270,20 @@ fn draw(report: &GrowthReport) -> String {
     };
     let curves = [
         curve("commit, p99, ms", |it| Some(it.p99_ms)),
-        curve("memory of a node, MiB", |it| Some(kib(it.memory_bytes) / 1024.0)),
+        curve("memory of a node, MiB", |point| Some(kib(point.memory_bytes) / 1024.0)),
         curve("restart until ready, ms", |it| Some(it.restart_ms)),
         curve("receipt of the first leaf, ms", |it| Some(it.proof_ms)),
         curve("snapshot, KiB", |it| it.snapshot_bytes.map(kib)),
         curve("storing a snapshot, ms", |it| it.snapshot_ms),
-        curve("disk per action, KiB", |it| {
+        curve("disk per action, KiB", |point| {
             // The value is small, so keep its fraction.
-            let bytes = u32::try_from(it.disk_bytes_per_action.0).ok()?;
+            let bytes = u32::try_from(point.disk_bytes_per_action.0).ok()?;
             Some(f64::from(bytes) / 1024.0)
         }),
-        curve("journal verify, leaves per second", |it| u32::try_from(it.verified_per_second.0).ok().map(f64::from)),
-        curve("memory of journal verify, MiB", |it| Some(kib(it.verify_memory_bytes) / 1024.0)),
+        curve("journal verify, leaves per second", |point| {
+            u32::try_from(point.verified_per_second.0).ok().map(f64::from)
+        }),
+        curve("memory of journal verify, MiB", |point| Some(kib(point.verify_memory_bytes) / 1024.0)),
     ];
     let actions = report.points.iter().map(|it| it.actions.to_string());
     svg::draw("finished actions", &actions.collect::<Vec<_>>(), &curves)
@@ -316,7 +325,7 @@ mod tests {
             )
         };
         let log = record(10) + &record(20) + "2026-01-01T00:00:01Z  INFO other bytes=30\n";
-        let expected = (20, Duration::from_micros(1_500));
+        let expected = LoggedSnapshot { bytes: 20, time_to_store: Duration::from_micros(1_500) };
         assert_eq!(last_snapshot(&log), Some(expected));
         assert_eq!(last_snapshot("nothing"), None);
     }

@@ -7,9 +7,8 @@
 //! Each landing creates another branch at the same commit. The gate has the commit and its receipt from the setup, so a
 //! landing does not upload them again. The measured time includes starting the processes `redlatch` and git.
 //!
-//! The git gate's service, `gate watch`, *carries* the landing queue: it takes each request through its steps. If that
-//! service does not run, the benchmark starts it. The exceptions are a feature level without the queue, and a run with
-//! more clients than the queue accepts requests from one agent.
+//! If `gate watch` does not serve the landing queue yet, the benchmark starts it. The exceptions are a feature level
+//! without the queue, and a run with more clients than the queue accepts requests from one agent.
 
 use std::sync::Arc;
 
@@ -19,22 +18,22 @@ use redlatch_terminal::output::note;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::limits::{QUEUE_LEVEL, REQUESTS_OPEN_PER_SUBJECT_MAX};
 
-use super::decide::candidate::{Candidate, development_folder, new_branch};
-use super::load::{self, Load, Operation};
+use super::decide::candidate::{BenchCandidate, development_folder, new_branch};
+use super::load::{self, Load, LoadOperation};
 use super::repository::project;
 
 #[derive(Args)]
-pub(super) struct Land {
+pub(super) struct LandBenchArguments {
     #[command(flatten)]
     load: Load,
 }
 
-pub(super) async fn run(arguments: &Land, common: &Common) -> Done {
+pub(super) async fn run(arguments: &LandBenchArguments, common: &Common) -> Done {
     let load = &arguments.load;
     let client = common.current_client("agent").await?;
     let (signer, rules) = client.signer().await?;
     note("landing a first commit, which all clients land again");
-    let candidate = Arc::new(Candidate::create(common, &client, &signer).await?);
+    let candidate = Arc::new(BenchCandidate::create(common, &client, &signer).await?);
     let fits_queue = rules.feature_level >= QUEUE_LEVEL && usize::from(load.clients) <= REQUESTS_OPEN_PER_SUBJECT_MAX;
     let service = if fits_queue && client.queue().await?.carriers.is_empty() {
         Some(project::watch(&development_folder(common, &client)?, &candidate.gated_repository()).await?)
@@ -46,18 +45,18 @@ pub(super) async fn run(arguments: &Land, common: &Common) -> Done {
     if let Some(service) = service {
         drop(service);
         // Wait until the leader knows that the service has ended. Otherwise the next landing would wait for it.
-        let is_carried = false;
-        project::until_carried(&client, is_carried).await?;
+        let is_served = false;
+        project::until_queue_service(&client, is_served).await?;
     }
     load::report("land", load, &measured, common)
 }
 
 /// Lands the commit on one new branch after the other.
 struct LandClient {
-    candidate: Arc<Candidate>,
+    candidate: Arc<BenchCandidate>,
 }
 
-impl Operation for LandClient {
+impl LoadOperation for LandClient {
     async fn perform(&mut self) -> Result<(), String> {
         let landed = self.candidate.land(&new_branch()).await;
         landed.map_err(|failure| kind(failure.code).to_owned())

@@ -35,7 +35,7 @@ const YIELD_INTERVAL: Duration = Duration::from_millis(50);
 const NOT_STARTED: &str = "not_started";
 
 /// One client's operation, which the load generator repeats.
-pub(super) trait Operation: Send + 'static {
+pub(super) trait LoadOperation: Send + 'static {
     /// Performs the operation once. An error is a short kind, such as `unavailable`.
     fn perform(&mut self) -> impl Future<Output = Result<(), String>> + Send;
 
@@ -65,7 +65,7 @@ pub(super) struct Load {
 
 /// What a run has measured.
 #[derive(Clone, Debug)]
-pub(super) struct Measured {
+pub(super) struct LoadResult {
     /// Latencies of the successful operations, in microseconds.
     pub(super) latencies: Histogram<u64>,
     /// Number of failed operations by kind.
@@ -74,29 +74,29 @@ pub(super) struct Measured {
     pub(super) seconds: f64,
 }
 
-/// A task that ends when this value is dropped, for example because the user interrupts the benchmark.
-pub(super) struct Task(pub(super) JoinHandle<()>);
+/// Ends its task on drop, for example because the user interrupts the benchmark.
+pub(super) struct AbortOnDrop(pub(super) JoinHandle<()>);
 
-impl Drop for Task {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// The state that all clients of a run share.
-struct Run {
-    /// The planned starts. `None` in a closed loop.
-    plan: Option<Plan>,
+struct LoadRun {
+    /// `None` in a closed loop.
+    plan: Option<PlannedStarts>,
     begun: Monotonic,
     measure_from: Monotonic,
     until: Monotonic,
     /// Successful operations including the warm-up, for the progress line.
     done: AtomicU64,
-    measured: Mutex<Measured>,
+    measured: Mutex<LoadResult>,
 }
 
 /// Evenly spaced starts.
-struct Plan {
+struct PlannedStarts {
     interval_ns: u64,
     /// The next start, in nanoseconds since the beginning.
     next_ns: AtomicU64,
@@ -113,18 +113,20 @@ fn rate(text: &str) -> Result<f64, String> {
 ///
 /// # Errors
 /// [`Failure`] if a client panics. A failed operation is counted and is not an error here.
-pub(super) async fn run<O: Operation>(
+pub(super) async fn run<O: LoadOperation>(
     load: &Load,
     operations: Vec<O>,
     label: &'static str,
-) -> Result<Measured, Failure> {
-    let run = Arc::new(Run::new(load)?);
+) -> Result<LoadResult, Failure> {
+    let run = Arc::new(LoadRun::new(load)?);
     let total_s = u64::from(load.warmup) + u64::from(load.seconds);
     let progress =
-        io::stderr().is_terminal().then(|| Task(world::spawn(show_progress(Arc::clone(&run), label, total_s))));
-    let mut clients: Vec<Task> =
-        operations.into_iter().map(|operation| Task(world::spawn(repeat(operation, Arc::clone(&run))))).collect();
-    for Task(client) in &mut clients {
+        io::stderr().is_terminal().then(|| AbortOnDrop(world::spawn(show_progress(Arc::clone(&run), label, total_s))));
+    let mut clients: Vec<AbortOnDrop> = operations
+        .into_iter()
+        .map(|operation| AbortOnDrop(world::spawn(repeat(operation, Arc::clone(&run)))))
+        .collect();
+    for AbortOnDrop(client) in &mut clients {
         client.await.map_err(|error| Failure::new(ExitCode::Error, format!("a client stopped: {error}")))?;
     }
     if let Some(progress) = progress {
@@ -135,12 +137,12 @@ pub(super) async fn run<O: Operation>(
 }
 
 /// Prints a measurement. The exit code is 1 if no operation succeeded.
-pub(super) fn report(what: &'static str, load: &Load, measured: &Measured, common: &Common) -> Done {
+pub(super) fn report(what: &'static str, load: &Load, measured: &LoadResult, common: &Common) -> Done {
     output::print(common.output, &answer(what, load, measured), text)?;
     Ok(u8::from(measured.latencies.is_empty()))
 }
 
-fn answer(what: &str, load: &Load, measured: &Measured) -> BenchRun {
+fn answer(what: &str, load: &Load, measured: &LoadResult) -> BenchRun {
     let operations = measured.latencies.len();
     let per_second = measured.per_second();
     let is_append = what == "append";
@@ -198,7 +200,7 @@ pub(super) fn error_text(errors: &BTreeMap<String, Decimal>) -> String {
 }
 
 /// The task of one client: repeats its operation until the run ends, and records each outcome.
-async fn repeat<O: Operation>(mut operation: O, run: Arc<Run>) {
+async fn repeat<O: LoadOperation>(mut operation: O, run: Arc<LoadRun>) {
     let mut yielded = Monotonic::now();
     while let Some(start) = run.next_start().await {
         let outcome = operation.perform().await;
@@ -213,7 +215,7 @@ async fn repeat<O: Operation>(mut operation: O, run: Arc<Run>) {
 }
 
 /// Updates a line on standard error once a second.
-async fn show_progress(run: Arc<Run>, label: &'static str, total_s: u64) {
+async fn show_progress(run: Arc<LoadRun>, label: &'static str, total_s: u64) {
     let mut before = 0;
     for second in 1..=total_s {
         world::sleep(Duration::from_secs(1)).await;
@@ -227,17 +229,17 @@ async fn show_progress(run: Arc<Run>, label: &'static str, total_s: u64) {
     }
 }
 
-impl Run {
-    fn new(load: &Load) -> Result<Run, Failure> {
+impl LoadRun {
+    fn new(load: &Load) -> Result<LoadRun, Failure> {
         let begun = Monotonic::now();
         let measure_from = begun.plus(Duration::from_secs(load.warmup.into()));
-        Ok(Run {
-            plan: load.rate.map(Plan::new),
+        Ok(LoadRun {
+            plan: load.rate.map(PlannedStarts::new),
             begun,
             measure_from,
             until: measure_from.plus(Duration::from_secs(load.seconds.into())),
             done: AtomicU64::new(0),
-            measured: Mutex::new(Measured::new(load.seconds)?),
+            measured: Mutex::new(LoadResult::new(load.seconds)?),
         })
     }
 
@@ -281,16 +283,19 @@ impl Run {
         }
     }
 
-    fn measured(&self) -> MutexGuard<'_, Measured> {
+    fn measured(&self) -> MutexGuard<'_, LoadResult> {
         // No update leaves the value half changed, so it is valid even if a client has panicked with the lock.
         self.measured.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Plan {
-    fn new(rate: f64) -> Plan {
+impl PlannedStarts {
+    fn new(rate: f64) -> PlannedStarts {
         let interval = Duration::from_secs_f64(1.0 / rate);
-        Plan { interval_ns: u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX), next_ns: AtomicU64::new(0) }
+        PlannedStarts {
+            interval_ns: u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX),
+            next_ns: AtomicU64::new(0),
+        }
     }
 
     /// Takes the next start, as the time since the beginning.
@@ -300,14 +305,14 @@ impl Plan {
     }
 }
 
-impl Measured {
-    fn new(seconds: u32) -> Result<Measured, Failure> {
+impl LoadResult {
+    fn new(seconds: u32) -> Result<LoadResult, Failure> {
         let significant_digits = 3;
         let latencies = Histogram::new_with_bounds(1, MICROS_MAX, significant_digits).map_err(|error| {
             let text = format!("cannot create the histogram: {error:?}");
             Failure::new(ExitCode::Error, text)
         })?;
-        Ok(Measured { latencies, errors: BTreeMap::new(), seconds: seconds.into() })
+        Ok(LoadResult { latencies, errors: BTreeMap::new(), seconds: seconds.into() })
     }
 
     fn add_latency(&mut self, latency: Duration) {
@@ -346,7 +351,7 @@ mod tests {
         finished: AtomicU64,
     }
 
-    impl Operation for Fake {
+    impl LoadOperation for Fake {
         async fn perform(&mut self) -> Result<(), String> {
             self.performed += 1;
             self.totals.performed.fetch_add(1, Ordering::Relaxed);
@@ -366,8 +371,8 @@ mod tests {
     }
 
     /// A run that measures from now on for `span`.
-    fn run_for(span: Duration, rate: Option<f64>) -> Run {
-        let mut run = Run::new(&load(rate)).expect("valid bounds");
+    fn run_for(span: Duration, rate: Option<f64>) -> LoadRun {
+        let mut run = LoadRun::new(&load(rate)).expect("valid bounds");
         run.until = run.begun.plus(span);
         run
     }
@@ -434,7 +439,7 @@ mod tests {
 
     #[test]
     fn reports_appends_under_both_names() {
-        let mut measured = Measured::new(2).expect("valid bounds");
+        let mut measured = LoadResult::new(2).expect("valid bounds");
         measured.add_latency(Duration::from_millis(5));
         let append = answer("append", &load(None), &measured);
         assert_eq!(append.appends, Some(append.operations));

@@ -8,18 +8,18 @@ use std::time::Duration;
 use chrono::DateTime;
 use redlatch_base::world::{self, Monotonic};
 
-/// How long [`Clock::new`] watches the wall clock.
+/// How long [`ExactWallClock::new`] watches the wall clock.
 const CALIBRATION_TIME: Duration = Duration::from_millis(20);
 
 /// The wall clock, for comparisons with the timestamps in logs. It is more exact than the whole milliseconds of
 /// [`world::now_unix_ms`].
-pub(super) struct Clock {
+pub(super) struct ExactWallClock {
     begun: Monotonic,
     begun_since_1970: Duration,
 }
 
-impl Clock {
-    pub(super) fn new() -> Clock {
+impl ExactWallClock {
+    pub(super) fn new() -> ExactWallClock {
         let begun = Monotonic::now();
         let mut begun_since_1970 = Duration::ZERO;
         // Estimate the wall-clock time of `begun` many times. Each reading of the wall clock is rounded down, so the
@@ -28,7 +28,7 @@ impl Clock {
             let now = Duration::from_millis(world::now_unix_ms());
             begun_since_1970 = begun_since_1970.max(now.saturating_sub(begun.elapsed()));
         }
-        Clock { begun, begun_since_1970 }
+        ExactWallClock { begun, begun_since_1970 }
     }
 
     /// The time since 1970.
@@ -38,14 +38,14 @@ impl Clock {
 }
 
 /// A line of a log in the text format.
-pub(super) struct Record<'a>(&'a str);
+pub(super) struct LogLine<'a>(&'a str);
 
 /// The records that contain this message, oldest first.
-pub(super) fn records<'a>(log: &'a str, message: &'a str) -> impl DoubleEndedIterator<Item = Record<'a>> {
-    log.lines().filter(move |it| it.contains(message)).map(Record)
+pub(super) fn records<'a>(log: &'a str, message: &'a str) -> impl DoubleEndedIterator<Item = LogLine<'a>> {
+    log.lines().filter(move |it| it.contains(message)).map(LogLine)
 }
 
-impl Record<'_> {
+impl LogLine<'_> {
     /// The time of the record, since 1970.
     pub(super) fn time(&self) -> Option<Duration> {
         let time = DateTime::parse_from_rfc3339(self.0.split(' ').next()?).ok()?;
@@ -55,7 +55,7 @@ impl Record<'_> {
     /// The value of a numeric field.
     pub(super) fn number(&self, field: &str) -> Option<u64> {
         let mut words = self.0.split(' ');
-        words.find_map(|it| it.strip_prefix(field)?.strip_prefix('=')?.parse().ok())
+        words.find_map(|word| word.strip_prefix(field)?.strip_prefix('=')?.parse().ok())
     }
 }
 

@@ -54,9 +54,9 @@ pub struct BenchArguments {
     /// Compare redlatch with another system and with its own targets, in about a quarter of an hour. Both run in a temporary
     /// folder of the current folder, so the current folder decides which disk is measured.
     #[arg(long, value_name = "SYSTEM", value_enum)]
-    beside: Option<beside::System>,
+    beside: Option<beside::ComparedSystem>,
     #[command(flatten)]
-    comparison: beside::Options,
+    comparison: beside::ComparisonOptions,
     #[command(subcommand)]
     command: Option<BenchCommand>,
 }
@@ -64,25 +64,25 @@ pub struct BenchArguments {
 #[derive(Subcommand)]
 enum BenchCommand {
     /// Measure appends: each freezes an intent or withdraws one.
-    Append(append::Append),
+    Append(append::AppendBenchArguments),
     /// Measure reads: each fetches a fresh signed status and checks its signature.
-    Read(read::Read),
+    Read(read::ReadBenchArguments),
     /// Measure offline checks of a receipt.
-    Verify(verify::Verify),
+    Verify(verify::VerifyBenchArguments),
     /// Measure decisions of the verifiers, from the freeze of an intent to its COMMIT.
-    Decide(decide::Decide),
+    Decide(decide::DecideBenchArguments),
     /// Measure landings of commits on a protected branch.
-    Land(land::Land),
+    Land(land::LandBenchArguments),
     /// Measure how long a RED takes from its signature to its latch.
-    Red(red::Red),
+    Red(red::RedBenchArguments),
     /// Measure how long the journal stands still after its leader was killed.
-    Recovery(recovery::Recovery),
+    Recovery(recovery::RecoveryBenchArguments),
     /// Measure speed, memory and disk while the journal grows.
-    Growth(growth::Growth),
+    Growth(growth::GrowthBenchArguments),
     /// Measure landings and checks beside git, also with many files and after many landings.
-    Repository(repository::Repository),
+    Repository(repository::RepositoryBenchArguments),
     /// Measure many agents that land on one branch at once: in a race, and through the landing queue.
-    Queue(queue::Queue),
+    Queue(queue::QueueBenchArguments),
 }
 
 /// Runs `redlatch bench`.
@@ -92,7 +92,7 @@ pub async fn run(arguments: &BenchArguments, common: &Common) -> Done {
     };
     match (&arguments.command, arguments.beside) {
         (Some(command), None) => until_stopped(measure(command, common)).await,
-        (None, Some(beside::System::Etcd)) => beside::run(&arguments.comparison, common).await,
+        (None, Some(beside::ComparedSystem::Etcd)) => beside::run(&arguments.comparison, common).await,
         (None, None) => Err(usage("nothing to measure: name a subcommand or --beside")),
         (Some(_), Some(_)) => Err(usage("--beside cannot be used with a subcommand")),
     }

@@ -32,39 +32,39 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) const STARTS_MAX: usize = 3;
 
 /// A development organism that this command has made and started. Dropping it stops and deletes everything.
-pub(super) struct Organism {
+pub(super) struct BenchOrganism {
     processes: Processes,
     folder: PathBuf,
     /// Contains the organism's folder, and is deleted after the processes have stopped.
     _temporary: TempDir,
 }
 
-impl Organism {
+impl BenchOrganism {
     /// Creates and starts an organism in a private temporary folder of the current folder.
     ///
     /// # Errors
     /// [`Failure`] if the folder cannot be written, or if a process does not become ready.
-    pub(super) async fn start() -> Result<Organism, Failure> {
-        Organism::start_as(&InitOptions::for_benchmarks()?).await
+    pub(super) async fn start() -> Result<BenchOrganism, Failure> {
+        BenchOrganism::start_as(&InitOptions::for_benchmarks()?).await
     }
 
-    /// Like [`Organism::start`], for an organism of another shape.
-    pub(super) async fn start_as(shape: &InitOptions) -> Result<Organism, Failure> {
+    /// Like [`BenchOrganism::start`], for an organism of another shape.
+    pub(super) async fn start_as(shape: &InitOptions) -> Result<BenchOrganism, Failure> {
         let mut starts = 1;
         loop {
-            match Organism::try_start(shape).await {
+            match BenchOrganism::try_start(shape).await {
                 Err(failure) if lost_port(&failure) && starts < STARTS_MAX => starts += 1,
                 started => return started,
             }
         }
     }
 
-    async fn try_start(shape: &InitOptions) -> Result<Organism, Failure> {
+    async fn try_start(shape: &InitOptions) -> Result<BenchOrganism, Failure> {
         let temporary = temporary_folder()?;
         let folder = temporary.path().join("organism");
         output::note(&format!("starting an organism in {}", folder.display()));
         init::make(&folder, shape)?;
-        let mut organism = Organism { processes: Processes::new(&folder), folder, _temporary: temporary };
+        let mut organism = BenchOrganism { processes: Processes::new(&folder), folder, _temporary: temporary };
         organism.processes.start()?;
         organism.until_ready().await?;
         organism.until_quorum_key().await?;
@@ -113,10 +113,13 @@ impl Organism {
 
     /// The log of a process. Empty if the process or its log does not exist.
     pub(super) fn log(&self, name: &str) -> String {
-        self.processes.get(name).and_then(|it| std::fs::read_to_string(it.child.log()).ok()).unwrap_or_default()
+        self.processes
+            .get(name)
+            .and_then(|process| std::fs::read_to_string(process.child.log()).ok())
+            .unwrap_or_default()
     }
 
-    /// Stops the execution of processes until [`Organism::resume`].
+    /// Stops the execution of processes until [`BenchOrganism::resume`].
     pub(super) fn pause(&self, names: &[&str]) {
         self.signal(names, Signal::STOP);
     }
@@ -131,7 +134,7 @@ impl Organism {
     /// # Errors
     /// [`Failure`] if a process has ended.
     pub(super) fn lower_priority(&self, names: &[&str], steps: i32) -> Result<(), Failure> {
-        let lower = |it: &DevProcess| lower_priority(it.child.pid(), steps);
+        let lower = |process: &DevProcess| lower_priority(process.child.pid(), steps);
         self.named(names)
             .try_for_each(lower)
             .map_err(|error| Failure::new(ExitCode::Error, format!("cannot lower the priority of a process: {error}")))
@@ -187,16 +190,16 @@ impl Organism {
 
     /// Memory that a process has in RAM. 0 if it does not run.
     pub(super) fn resident_bytes(&self, name: &str) -> u64 {
-        self.processes.get(name).map_or(0, |it| usage::resident_bytes(it.child.pid()))
+        self.processes.get(name).map_or(0, |process| usage::resident_bytes(process.child.pid()))
     }
 
     /// Disk space that the data folder of a process takes.
     pub(super) fn disk_bytes(&self, name: &str) -> u64 {
-        self.processes.get(name).map_or(0, |it| disk_bytes(&it.file.with_file_name("data")))
+        self.processes.get(name).map_or(0, |process| disk_bytes(&process.file.with_file_name("data")))
     }
 }
 
-impl Drop for Organism {
+impl Drop for BenchOrganism {
     fn drop(&mut self) {
         output::note("stopping the benchmark's organism and deleting its folder");
         self.processes.stop_now();
@@ -247,7 +250,7 @@ fn disk_bytes(path: &Path) -> u64 {
 fn lower_priority(pid: u32, steps: i32) -> std::io::Result<()> {
     for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
         let id = thread?.file_name().to_string_lossy().parse().ok();
-        let lower = |it| setpriority_process(Some(it), getpriority_process(Some(it))? + steps);
+        let lower = |thread| setpriority_process(Some(thread), getpriority_process(Some(thread))? + steps);
         match id.and_then(Pid::from_raw).map(lower) {
             // The thread has ended meanwhile.
             None | Some(Err(Errno::SRCH)) => {}

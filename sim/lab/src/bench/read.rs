@@ -12,15 +12,15 @@ use redlatch_client::client::random;
 use redlatch_link::nodes::Nodes;
 use redlatch_terminal::{Common, Done};
 
-use super::load::{self, Load, Operation};
+use super::load::{self, Load, LoadOperation};
 
 #[derive(Args)]
-pub(super) struct Read {
+pub(super) struct ReadBenchArguments {
     #[command(flatten)]
     load: Load,
 }
 
-pub(super) async fn run(arguments: &Read, common: &Common) -> Done {
+pub(super) async fn run(arguments: &ReadBenchArguments, common: &Common) -> Done {
     let load = &arguments.load;
     let clients = clients(common, load.clients).await?;
     let measured = load::run(load, clients, "read").await?;
@@ -45,7 +45,7 @@ pub(super) struct ReadClient {
     deadline: Duration,
 }
 
-impl Operation for ReadClient {
+impl LoadOperation for ReadClient {
     async fn perform(&mut self) -> Result<(), String> {
         let status = self.nodes.fetch_any_status(random(), self.deadline).await;
         status.map(drop).map_err(|error| super::kind(&error))

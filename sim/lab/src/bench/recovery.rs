@@ -23,8 +23,8 @@ use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
 
 use super::append::{self, AppendClient};
-use super::load::Operation;
-use super::organism::Organism;
+use super::load::LoadOperation;
+use super::organism::BenchOrganism;
 use super::{NODE_TIMEOUT, median, ms};
 
 /// Timeout for a new leader, and for the next commit.
@@ -37,14 +37,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const APPENDS_BEFORE: u32 = 20;
 
 #[derive(Args)]
-pub(super) struct Recovery {
+pub(super) struct RecoveryBenchArguments {
     /// How often the leader is killed.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     kills: u32,
 }
 
-pub(super) async fn run(arguments: &Recovery, common: &Common) -> Done {
-    let mut organism = Organism::start().await?;
+pub(super) async fn run(arguments: &RecoveryBenchArguments, common: &Common) -> Done {
+    let mut organism = BenchOrganism::start().await?;
     let times = measure(&mut organism, common, arguments.kills).await?;
     output::print(common.output, &times, text)?;
     Ok(0)
@@ -83,7 +83,11 @@ fn text(answer: &RecoveryTimes) -> String {
 ///
 /// # Errors
 /// [`Failure`] if there is no next commit in time, or if a node does not start again.
-pub(super) async fn measure(organism: &mut Organism, common: &Common, kills: u32) -> Result<RecoveryTimes, Failure> {
+pub(super) async fn measure(
+    organism: &mut BenchOrganism,
+    common: &Common,
+    kills: u32,
+) -> Result<RecoveryTimes, Failure> {
     let organism_options = organism.common(common);
     let election_max = election_max(organism.folder())?;
     let client = organism_options.current_client("agent").await?;

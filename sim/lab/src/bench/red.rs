@@ -8,8 +8,6 @@
 //! Each RED stops a different mission that does not exist, so it stops no real work. But every RED stays in force until
 //! persons reset it, and too many REDs stop everything. So each run raises only a few REDs, and only a few runs are
 //! possible on one organism. This benchmark resets nothing, because a reset lowers every grant.
-//!
-//! A stop is *open* until the actuator has completed it and the journal has recorded the sentinel's acknowledgement.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,8 +29,8 @@ use redlatch_types::records::{RaiseOrder, RedScope, Text};
 use redlatch_types::{Canonical, Envelope, MissionId, OutboxEpoch, SignatureScope, SigningKey};
 
 use super::decide::candidate::development_folder;
-use super::decide::follower::{Follower, Outcome};
-use super::load::{self, Load, Operation};
+use super::decide::follower::{AwaitedOutcome, EventWaiter};
+use super::load::{self, Load, LoadOperation};
 
 /// The benchmark's limit for the REDs in force on one organism. With more than 256, sentinel and actuator stop
 /// everything.
@@ -50,12 +48,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 type Sentinel = client_type!(SentinelClient);
 
 #[derive(Args)]
-pub(super) struct Red {
+pub(super) struct RedBenchArguments {
     #[command(flatten)]
     load: Load,
 }
 
-pub(super) async fn run(arguments: &Red, common: &Common) -> Done {
+pub(super) async fn run(arguments: &RedBenchArguments, common: &Common) -> Done {
     let load = spread(&arguments.load);
     let clients = clients(common, load.clients).await?;
     let measured = load::run(&load, clients, "red").await?;
@@ -71,10 +69,10 @@ pub(super) fn spread(load: &Load) -> Load {
 }
 
 /// What all clients share.
-struct Context {
+struct RedContext {
     scope: SignatureScope,
     key: SigningKey,
-    latches: Follower<OutboxEpoch>,
+    latches: EventWaiter<OutboxEpoch>,
     /// How many REDs this run may raise.
     reds_max: usize,
     /// How many REDs the clients have tried to raise.
@@ -98,10 +96,10 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<RedClient
             .hint("measure on a new development organism: more REDs would stop everything"));
     }
     let tree_size = client.signed_status().await?.record().tree_size;
-    let context = Arc::new(Context {
+    let context = Arc::new(RedContext {
         scope: client.genesis.scope(),
         key: client.key()?,
-        latches: Follower::start(&client.nodes, tree_size, latch),
+        latches: EventWaiter::start(&client.nodes, tree_size, latch),
         reds_max,
         tries: AtomicUsize::new(0),
     });
@@ -115,6 +113,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<RedClient
     (0..count).map(new_client).collect()
 }
 
+/// Counts the stops that are incomplete, or that the sentinel has not yet acknowledged in the journal.
 async fn open_stops(client: &Client) -> Result<usize, Failure> {
     Ok(show::outbox(client).await?.open.iter().filter(|it| it.progress != "closed").count())
 }
@@ -142,7 +141,7 @@ fn reds_max(in_force: usize, open: usize) -> usize {
 }
 
 /// If this event latches a RED, returns the RED's number with a successful outcome.
-fn latch(event: &Event) -> Option<(OutboxEpoch, Outcome)> {
+fn latch(event: &Event) -> Option<(OutboxEpoch, AwaitedOutcome)> {
     match event {
         Event::RedLatched { receipt, .. } => Some((receipt.sentinel_outbox_epoch, Ok(()))),
         _ => None,
@@ -152,10 +151,10 @@ fn latch(event: &Event) -> Option<(OutboxEpoch, Outcome)> {
 /// Raises one RED after the other, each on a new mission.
 pub(super) struct RedClient {
     sentinel: Sentinel,
-    context: Arc<Context>,
+    context: Arc<RedContext>,
 }
 
-impl Operation for RedClient {
+impl LoadOperation for RedClient {
     async fn perform(&mut self) -> Result<(), String> {
         self.raise().await.map(drop)
     }
@@ -187,7 +186,7 @@ impl RedClient {
     }
 }
 
-impl Context {
+impl RedContext {
     /// A signed order to stop a mission that does not exist.
     fn new_order(&self) -> Result<Vec<u8>, String> {
         let order_id = random();

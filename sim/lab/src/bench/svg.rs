@@ -1,8 +1,7 @@
 //! Draws small SVG pictures for documents: curves in panels, and a chart of throughput against latency. The pictures have
 //! colours for light and dark pages.
 //!
-//! `redlatch bench growth` draws the panels, one for each curve. `redlatch bench --beside` draws the chart. A *mark* is
-//! the label of one measured point, such as a number of actions or "64 clients".
+//! `redlatch bench growth` draws the panels, one for each curve. `redlatch bench --beside` draws the chart.
 
 /// Light colours first, then dark ones.
 const STYLE: &str = r#"svg { font: 12px system-ui, -apple-system, "Segoe UI", "DejaVu Sans", sans-serif; }
@@ -38,30 +37,41 @@ const PLOT_BOTTOM: f64 = 290.0;
 /// From the middle of a text down to its baseline.
 const BASELINE: f64 = 4.0;
 
-/// One system in the chart. Each pair has operations per second and milliseconds.
-pub(super) struct Series {
+/// A throughput in operations per second, and its latency.
+#[derive(Clone, Copy)]
+pub(super) struct ChartPoint {
+    pub(super) rate: f64,
+    pub(super) ms: f64,
+}
+
+struct Pixel {
+    x: f64,
+    y: f64,
+}
+
+/// One system in the chart.
+pub(super) struct ChartSeries {
     pub(super) name: &'static str,
-    /// One point of the line for each mark.
-    pub(super) points: Vec<(f64, f64)>,
+    /// One point of the line for each label.
+    pub(super) points: Vec<ChartPoint>,
     /// The single measurements.
-    pub(super) samples: Vec<(f64, f64)>,
+    pub(super) samples: Vec<ChartPoint>,
 }
 
 /// A curve with its title.
 pub(super) struct Curve {
     pub(super) title: &'static str,
-    /// One value for each mark on the axis. A missing value has no point.
+    /// One value for each label on the axis. A missing value has no point.
     pub(super) values: Vec<Option<f64>>,
 }
 
-/// Draws each curve in a panel, two panels in a row. `axis` is the caption of the horizontal axis, and `marks` are the
-/// labels along it.
-pub(super) fn draw(axis: &str, marks: &[String], curves: &[Curve]) -> String {
+/// Draws each curve in a panel, two panels in a row. `axis` and `labels` describe the horizontal axis.
+pub(super) fn draw(axis: &str, labels: &[String], curves: &[Curve]) -> String {
     let mut panels = String::new();
     let mut height = 0.0;
     for row in curves.chunks(2) {
         for (curve, x) in row.iter().zip([0.0, PANEL_WIDTH]) {
-            let panel = panel(axis, marks, curve);
+            let panel = panel(axis, labels, curve);
             panels += &format!("<g transform=\"translate({x} {height})\">\n{panel}</g>\n");
         }
         height += PANEL_HEIGHT;
@@ -69,32 +79,32 @@ pub(super) fn draw(axis: &str, marks: &[String], curves: &[Curve]) -> String {
     picture(height, &panels)
 }
 
-/// Draws two systems. `marks` names the load at each point.
-pub(super) fn throughput_and_latency(marks: &[String], both: &[Series; 2]) -> String {
+/// Draws two systems. `labels` name the load at each point.
+pub(super) fn throughput_and_latency(labels: &[String], both: &[ChartSeries; 2]) -> String {
     let scale = Scale::of(both);
     let mut chart = scale.grid();
-    chart += &text("title", "start", (SIDE / 2.0, TITLE_Y), "Latency (p50) against throughput");
+    chart += &text("title", "start", SIDE / 2.0, TITLE_Y, "Latency (p50) against throughput");
     let caption = "appends per second; lower right is better; pale dots are single measurements";
-    chart += &text("soft", "middle", (PANEL_WIDTH, CHART_HEIGHT - VALUE_GAP * 1.5), caption);
+    chart += &text("soft", "middle", PANEL_WIDTH, CHART_HEIGHT - VALUE_GAP * 1.5, caption);
     for (series, (class, legend_x)) in both.iter().zip([("own", PLOT_RIGHT - 150.0), ("other", PLOT_RIGHT - 30.0)]) {
-        let line =
-            Vec::from_iter(series.points.iter().map(|it| scale.place(*it)).map(|(x, y)| format!("{x:.1} {y:.1}")));
+        let line = Vec::from_iter(
+            series.points.iter().map(|it| scale.pixel_of(*it)).map(|Pixel { x, y }| format!("{x:.1} {y:.1}")),
+        );
         let legend = format!("M{} {}h-26", legend_x - VALUE_GAP, TITLE_Y - BASELINE);
         chart += &format!("<g class=\"{class}\">\n<path class=\"curve\" d=\"{legend}M{}\"/>\n", line.join("L"));
-        for (points, look) in [(&series.samples, "r=\"3\" opacity=\"0.3\""), (&series.points, "r=\"4\"")] {
-            for (x, y) in points.iter().map(|it| scale.place(*it)) {
-                chart += &format!("<circle class=\"point\" cx=\"{x:.1}\" cy=\"{y:.1}\" {look}/>\n");
+        for (points, attributes) in [(&series.samples, "r=\"3\" opacity=\"0.3\""), (&series.points, "r=\"4\"")] {
+            for Pixel { x, y } in points.iter().map(|it| scale.pixel_of(*it)) {
+                chart += &format!("<circle class=\"point\" cx=\"{x:.1}\" cy=\"{y:.1}\" {attributes}/>\n");
             }
         }
-        chart += &text("value", "start", (legend_x, TITLE_Y), series.name);
+        chart += &text("value", "start", legend_x, TITLE_Y, series.name);
         chart += "</g>\n";
     }
-    for ((mark, &(own_rate, own_ms)), &(other_rate, other_ms)) in marks.iter().zip(&both[0].points).zip(&both[1].points)
-    {
-        // Both systems share one label for each mark. The lines rise to the right, so there is room for the label above
+    for ((label, own), other) in labels.iter().zip(&both[0].points).zip(&both[1].points) {
+        // Both systems share each label. The lines rise to the right, so there is room for the label above
         // and to the left of both points.
-        let (x, y) = scale.place((own_rate.min(other_rate), own_ms.max(other_ms)));
-        chart += &text("value", "end", (x - BASELINE, y - VALUE_GAP), mark);
+        let Pixel { x, y } = scale.pixel_of(ChartPoint { rate: own.rate.min(other.rate), ms: own.ms.max(other.ms) });
+        chart += &text("value", "end", x - BASELINE, y - VALUE_GAP, label);
     }
     picture(CHART_HEIGHT, &chart)
 }
@@ -108,36 +118,39 @@ struct Scale {
 }
 
 impl Scale {
-    fn of(both: &[Series; 2]) -> Scale {
-        let all = || both.iter().flat_map(|it| it.points.iter().chain(&it.samples)).filter(|(_, ms)| *ms > 0.0);
-        let rate = all().map(|(rate, _)| *rate).fold(1.0, f64::max);
+    fn of(both: &[ChartSeries; 2]) -> Scale {
+        let all =
+            || both.iter().flat_map(|series| series.points.iter().chain(&series.samples)).filter(|it| it.ms > 0.0);
+        let rate = all().map(|it| it.rate).fold(1.0, f64::max);
         let rate_step = 10_f64.powf(rate.log10().floor());
         Scale {
             rate_step,
             rate_max: rate * 1.05,
-            ms_min: all().map(|(_, ms)| *ms).fold(1.0, f64::min) / 1.5,
-            ms_max: all().map(|(_, ms)| *ms).fold(10.0, f64::max) * 1.5,
+            ms_min: all().map(|it| it.ms).fold(1.0, f64::min) / 1.5,
+            ms_max: all().map(|it| it.ms).fold(10.0, f64::max) * 1.5,
         }
     }
 
-    /// Converts a throughput and a latency to a position in pixels.
-    fn place(&self, (rate, ms): (f64, f64)) -> (f64, f64) {
+    fn pixel_of(&self, ChartPoint { rate, ms }: ChartPoint) -> Pixel {
         let height = (ms / self.ms_min).max(1.0).log(self.ms_max / self.ms_min);
-        (PLOT_LEFT + (PLOT_RIGHT - PLOT_LEFT) * rate / self.rate_max, PLOT_BOTTOM - (PLOT_BOTTOM - PLOT_TOP) * height)
+        Pixel {
+            x: PLOT_LEFT + (PLOT_RIGHT - PLOT_LEFT) * rate / self.rate_max,
+            y: PLOT_BOTTOM - (PLOT_BOTTOM - PLOT_TOP) * height,
+        }
     }
 
     fn grid(&self) -> String {
         let mut grid = String::new();
         for rate in (0..=10).map(|it| f64::from(it) * self.rate_step).filter(|it| *it <= self.rate_max) {
-            let (x, _) = self.place((rate, self.ms_min));
+            let x = self.pixel_of(ChartPoint { rate, ms: self.ms_min }).x;
             grid += &format!("<path class=\"axis\" d=\"M{x:.1} {PLOT_TOP}V{PLOT_BOTTOM}\"/>\n");
-            grid += &text("soft", "middle", (x, PLOT_BOTTOM + AXIS_GAP), &format!("{rate:.0}"));
+            grid += &text("soft", "middle", x, PLOT_BOTTOM + AXIS_GAP, &format!("{rate:.0}"));
         }
         let lines = [0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0, 300.0, 1_000.0, 3_000.0];
-        for ms in lines.into_iter().filter(|it| (self.ms_min..=self.ms_max).contains(it)) {
-            let (_, y) = self.place((0.0, ms));
+        for ms in lines.into_iter().filter(|ms| (self.ms_min..=self.ms_max).contains(ms)) {
+            let y = self.pixel_of(ChartPoint { rate: 0.0, ms }).y;
             grid += &format!("<path class=\"axis\" d=\"M{PLOT_LEFT} {y:.1}H{PLOT_RIGHT}\"/>\n");
-            grid += &text("soft", "end", (PLOT_LEFT - VALUE_GAP, y + BASELINE), &format!("{ms} ms"));
+            grid += &text("soft", "end", PLOT_LEFT - VALUE_GAP, y + BASELINE, &format!("{ms} ms"));
         }
         grid
     }
@@ -152,34 +165,33 @@ fn picture(height: f64, content: &str) -> String {
     )
 }
 
-fn panel(axis: &str, marks: &[String], curve: &Curve) -> String {
-    let steps = u32::try_from(marks.len().saturating_sub(1)).unwrap_or(u32::MAX);
+fn panel(axis: &str, labels: &[String], curve: &Curve) -> String {
+    let steps = u32::try_from(labels.len().saturating_sub(1)).unwrap_or(u32::MAX);
     let step = (PANEL_WIDTH - 2.0 * SIDE) / f64::from(steps.max(1));
     let values = curve.values.iter().flatten();
     let highest = values.copied().fold(f64::MIN_POSITIVE, f64::max);
-    let mut panel = text("title", "start", (SIDE / 2.0, TITLE_Y), curve.title);
+    let mut panel = text("title", "start", SIDE / 2.0, TITLE_Y, curve.title);
     let from = SIDE / 2.0;
     let to = PANEL_WIDTH - SIDE / 2.0;
     panel += &format!("<path class=\"axis\" d=\"M{from} {BOTTOM}H{to}\"/>\n");
     let mut line = Vec::new();
     let mut points = String::new();
-    for ((number, mark), value) in (0_u32..).zip(marks).zip(&curve.values) {
+    for ((number, label), value) in (0_u32..).zip(labels).zip(&curve.values) {
         let x = SIDE + step * f64::from(number);
-        points += &text("soft", "middle", (x, BOTTOM + AXIS_GAP), mark);
+        points += &text("soft", "middle", x, BOTTOM + AXIS_GAP, label);
         let Some(value) = value else { continue };
         let y = BOTTOM - (BOTTOM - TOP) * value / highest;
         line.push(format!("{x:.1} {y:.1}"));
         points += &format!("<circle class=\"point\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3\"/>\n");
-        points += &text("value", "middle", (x, y - VALUE_GAP), &super::number(*value));
+        points += &text("value", "middle", x, y - VALUE_GAP, &super::number(*value));
     }
     if !line.is_empty() {
         panel += &format!("<path class=\"curve\" d=\"M{}\"/>\n", line.join("L"));
     }
-    let axis_at = (PANEL_WIDTH - SIDE / 2.0, TITLE_Y);
-    panel + &points + &text("soft", "end", axis_at, axis)
+    panel + &points + &text("soft", "end", PANEL_WIDTH - SIDE / 2.0, TITLE_Y, axis)
 }
 
-fn text(class: &str, anchor: &str, (x, y): (f64, f64), content: &str) -> String {
+fn text(class: &str, anchor: &str, x: f64, y: f64, content: &str) -> String {
     format!("<text class=\"{class}\" text-anchor=\"{anchor}\" x=\"{x:.1}\" y=\"{y:.1}\">{content}</text>\n")
 }
 
@@ -204,11 +216,15 @@ mod tests {
 
     #[test]
     fn the_chart_has_every_measurement_inside_its_plot() {
-        let series = |name, point| Series { name, points: vec![point], samples: vec![(0.0, 0.0)] };
-        let both = [series("fast", (12_000.0, 0.2)), series("slow", (30.0, 900.0))];
-        let [fast, slow] = [0, 1].map(|it| Scale::of(&both).place(both[it].points[0]));
+        let series = |name, rate, ms| ChartSeries {
+            name,
+            points: vec![ChartPoint { rate, ms }],
+            samples: vec![ChartPoint { rate: 0.0, ms: 0.0 }],
+        };
+        let both = [series("fast", 12_000.0, 0.2), series("slow", 30.0, 900.0)];
+        let [fast, slow] = [0, 1].map(|it| Scale::of(&both).pixel_of(both[it].points[0]));
         assert!(
-            [PLOT_LEFT, slow.0, fast.0, PLOT_RIGHT].is_sorted() && [PLOT_TOP, slow.1, fast.1, PLOT_BOTTOM].is_sorted()
+            [PLOT_LEFT, slow.x, fast.x, PLOT_RIGHT].is_sorted() && [PLOT_TOP, slow.y, fast.y, PLOT_BOTTOM].is_sorted()
         );
         let chart = throughput_and_latency(&["1 client".to_owned()], &both);
         assert_eq!(chart.matches("<circle").count(), 4);

@@ -48,7 +48,7 @@ fn with_descendants(pids: &[u32], parents: &BTreeMap<u32, u32>) -> Vec<u32> {
 /// Maps the id of each process on this machine to the id of its parent.
 fn parents() -> BTreeMap<u32, u32> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|it| it.file_name().to_str()?.parse().ok());
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     pids.filter_map(|pid| Some((pid, fields(&read(pid, "stat")).nth(1)?.parse().ok()?))).collect()
 }
 
@@ -66,7 +66,7 @@ fn fields(stat: &str) -> impl Iterator<Item = &str> {
 fn kibibytes(pid: u32, key: &str) -> u64 {
     let status = read(pid, "status");
     let line = status.lines().find_map(|it| it.strip_prefix(key));
-    line.and_then(|it| it.split_whitespace().next()?.parse().ok()).unwrap_or(0)
+    line.and_then(|rest| rest.split_whitespace().next()?.parse().ok()).unwrap_or(0)
 }
 
 /// Reads a file in the process's folder of `/proc`. Returns an empty string if the process has ended.

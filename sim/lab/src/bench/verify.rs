@@ -5,7 +5,7 @@
 //! ```
 //!
 //! One check does what `redlatch receipt verify` does after it has read its files: it parses the receipt, verifies the
-//! signatures of the journal's head, and checks the Merkle path from the leaf to that head. The clients run in parallel
+//! signatures of the tree head, and checks the Merkle path from the leaf to its root. The clients run in parallel
 //! on all processors.
 
 use std::sync::Arc;
@@ -20,31 +20,30 @@ use redlatch_terminal::{Common, Done};
 use redlatch_types::policy::Policy;
 
 use super::append;
-use super::load::{self, Load, Operation};
+use super::load::{self, Load, LoadOperation};
 
 #[derive(Args)]
-pub(super) struct Verify {
+pub(super) struct VerifyBenchArguments {
     #[command(flatten)]
     load: Load,
 }
 
-pub(super) async fn run(arguments: &Verify, common: &Common) -> Done {
+pub(super) async fn run(arguments: &VerifyBenchArguments, common: &Common) -> Done {
     let load = &arguments.load;
-    let files = Arc::new(Files::fetch(common).await?);
+    let files = Arc::new(ReceiptAndPolicy::fetch(common).await?);
     let clients = (0..load.clients).map(|_| VerifyClient(Arc::clone(&files)));
     let measured = load::run(load, clients.collect(), "verify").await?;
     load::report("verify", load, &measured, common)
 }
 
-/// What an offline check needs.
-struct Files {
+struct ReceiptAndPolicy {
     receipt: String,
     policy: Policy,
 }
 
-impl Files {
+impl ReceiptAndPolicy {
     /// Fetches the receipt of a new intent, and checks it once.
-    async fn fetch(common: &Common) -> Result<Files, Failure> {
+    async fn fetch(common: &Common) -> Result<ReceiptAndPolicy, Failure> {
         let client = common.current_client("agent").await?;
         let intent = append::withdrawn_intent(&client).await?;
         let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
@@ -54,7 +53,7 @@ impl Files {
         let configured = read_policy(client.policy_file())?;
         let policy = client.rosters().policy(&configured);
         let policy = policy.map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
-        Ok(Files { receipt, policy })
+        Ok(ReceiptAndPolicy { receipt, policy })
     }
 
     fn check(&self) -> Result<(), String> {
@@ -66,9 +65,9 @@ impl Files {
 }
 
 /// Checks the same receipt again and again.
-struct VerifyClient(Arc<Files>);
+struct VerifyClient(Arc<ReceiptAndPolicy>);
 
-impl Operation for VerifyClient {
+impl LoadOperation for VerifyClient {
     async fn perform(&mut self) -> Result<(), String> {
         self.0.check()
     }

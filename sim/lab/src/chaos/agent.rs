@@ -13,33 +13,32 @@ use redlatch_client::client::random;
 use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
 use redlatch_types::records::{GateFindings, GateReceipt, GateVerdict, Text, candidate_digest};
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Name};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 use tokio::process::Command;
 use tokio::sync::Notify;
 
-use super::record::{Attempt, Log};
+use super::record::{AcknowledgedLanding, AgentAttempt, RunRecorder};
 use super::system::{self, failed};
 
 const AUTHOR: [&str; 4] = ["-c", "user.name=redlatch chaos", "-c", "user.email=chaos@localhost"];
 
-/// The beginning of a command line that runs `redlatch` as one subject. It includes the program and the options that
-/// select the subject, such as `--dir` and `--as`. The subcommand follows it.
-pub(super) type Caller = Vec<OsString>;
+/// The program `redlatch` and the options that select a subject, such as `--dir` and `--as`. The subcommand follows.
+pub(super) type CommandPrefix = Vec<OsString>;
 
 /// How a runner signs the gate receipt for a commit.
 #[derive(Clone)]
-pub(super) enum Attester {
+pub(super) enum ReceiptSource {
     /// With `gate attest`.
-    Tool(Caller),
+    Tool(CommandPrefix),
     /// In this process, for this repository. No command runs, so this works on a host without a sandbox. It is only for
     /// the empty commits that this process makes itself.
-    Key(Box<Client>, Name),
+    Key { runner: Box<Client>, repository: Name },
 }
 
-pub(super) struct Agent {
-    pub(super) caller: Caller,
+pub(super) struct LandingAgent {
+    pub(super) caller: CommandPrefix,
     /// The runner that signs a gate receipt for each commit. With `None`, the agent lands without such evidence.
-    pub(super) runner: Option<Attester>,
+    pub(super) runner: Option<ReceiptSource>,
     /// The full name of the branch.
     pub(super) branch: String,
     /// The file that each commit changes. `None`: the commits are empty.
@@ -55,20 +54,20 @@ pub(super) struct Agent {
     pub(super) wake: Notify,
 }
 
-impl Agent {
+impl LandingAgent {
     /// Creates the agent's repository.
-    pub(super) fn begin(self) -> Result<Agent, Failure> {
+    pub(super) fn begin(self) -> Result<LandingAgent, Failure> {
         file::create_private_folder(&self.folder)?;
         Git::in_folder(&self.folder).run(&["init", "-q", "--bare", "--template=", "."])?;
         Ok(self)
     }
 
     /// Tries to land a new commit with these further options, and records the outcome.
-    pub(super) async fn attempt(&self, log: &Log, options: &[&str]) {
-        let begun = log.now();
-        let told = self.land(options).await.map_err(|it| it.text);
-        let attempt = Attempt { branch: self.branch.clone(), begun, ended: log.now(), told };
-        log.write(|record| record.attempts.push(attempt));
+    pub(super) async fn attempt(&self, recorder: &RunRecorder, options: &[&str]) {
+        let begun = recorder.now();
+        let answer = self.land(options).await.map_err(|it| it.text);
+        let attempt = AgentAttempt { branch: self.branch.clone(), begun, ended: recorder.now(), answer };
+        recorder.write(|record| record.attempts.push(attempt));
     }
 
     /// Waits for this time, or until the agent is woken.
@@ -76,8 +75,8 @@ impl Agent {
         world::timeout(pause, self.wake.notified()).await.ignore("the timeout only ends the wait");
     }
 
-    /// Makes a commit and lands it. Returns the landing's intent, and the position of its COMMIT in the journal.
-    async fn land(&self, options: &[&str]) -> Result<(IntentDigest, u64), Failure> {
+    /// Makes a commit and lands it.
+    async fn land(&self, options: &[&str]) -> Result<AcknowledgedLanding, Failure> {
         let source = self.source.clone();
         let branch = self.branch.clone();
         let file = self.file;
@@ -90,7 +89,7 @@ impl Agent {
         if let Some(runner) = &self.runner {
             let receipt = self.folder.join("receipt");
             match runner {
-                Attester::Tool(caller) => {
+                ReceiptSource::Tool(caller) => {
                     let mut attest = command(caller);
                     attest.args(["gate", "attest", "--commit", &commit, "--command", "echo chaos"]);
                     attest.arg("--repo").arg(&self.folder).arg("--out").arg(&receipt);
@@ -98,7 +97,9 @@ impl Agent {
                     attest.args(self.destination.iter().skip(2));
                     system::succeed(&mut attest).await?;
                 }
-                Attester::Key(client, repository) => sign_empty_commit(client, repository, &commit, &receipt).await?,
+                ReceiptSource::Key { runner, repository } => {
+                    sign_empty_commit(runner, repository, &commit, &receipt).await?
+                }
             }
             land.arg("--evidence").arg(receipt);
         }
@@ -108,7 +109,7 @@ impl Agent {
         }
         let landed: LandedCommit = serde_json::from_slice(&output.stdout)
             .map_err(|_| failed(format!("land has ended without an answer ({})", output.status)))?;
-        Ok((landed.intent, landed.position.0))
+        Ok(AcknowledgedLanding { intent: landed.intent, position: landed.position.0 })
     }
 }
 
@@ -146,25 +147,25 @@ async fn sign_empty_commit(runner: &Client, repository: &Name, commit: &str, out
     Ok(file::replace_file(out, &envelope.to_canonical(), Access::Public)?)
 }
 
-pub(super) fn command(caller: &Caller) -> Command {
+pub(super) fn command(caller: &CommandPrefix) -> Command {
     let mut command = Command::new(caller.first().cloned().unwrap_or_default());
     command.args(caller.iter().skip(1));
     command
 }
 
-/// Makes a commit on top of the branch's head in `source`, or a root commit if the branch does not exist. Returns the
+/// Makes a commit on top of the branch's tip in `source`, or a root commit if the branch does not exist. Returns the
 /// commit's id.
 fn new_commit(git: &Git, source: &str, branch: &str, file: Option<&str>) -> Result<String, Failure> {
-    let head = head(git, source, branch)?;
+    let tip = tip(git, source, branch)?;
     let message = format!("Chaos {}", random());
     let mut arguments = [&AUTHOR[..], &["commit-tree", "-m", &message]].concat();
-    let mut tree = if head.is_empty() { git.line(&["mktree"])? } else { format!("{head}^{{tree}}") };
-    if !head.is_empty() {
-        if git.run(&["cat-file", "-e", &head]).is_err() {
+    let mut tree = if tip.is_empty() { git.line(&["mktree"])? } else { format!("{tip}^{{tree}}") };
+    if !tip.is_empty() {
+        if git.run(&["cat-file", "-e", &tip]).is_err() {
             let fetch = ["fetch", "-q", "--no-tags", "--end-of-options", source, branch];
             git.for_remote().run(&fetch)?;
         }
-        arguments.extend(["-p", &head]);
+        arguments.extend(["-p", &tip]);
     }
     if let Some(file) = file {
         let blob = git.run_with_input(&["hash-object", "-w", "--stdin"], format!("{message}\n").as_bytes())?;
@@ -176,8 +177,8 @@ fn new_commit(git: &Git, source: &str, branch: &str, file: Option<&str>) -> Resu
     Ok(git.line(&arguments)?)
 }
 
-/// Returns the id of the branch's head in `source`. The id is empty if the branch does not exist.
-pub(super) fn head(git: &Git, source: &str, branch: &str) -> Result<String, Failure> {
+/// Returns the id of the branch's tip in `source`. The id is empty if the branch does not exist.
+pub(super) fn tip(git: &Git, source: &str, branch: &str) -> Result<String, Failure> {
     let listed = git.for_remote().run(&["ls-remote", "--end-of-options", source, branch])?;
     let listed = String::from_utf8_lossy(&listed);
     let mut refs = listed.lines().filter_map(|line| line.split_once('\t'));

@@ -1,8 +1,7 @@
-//! Checks after a chaos run whether redlatch has kept its *promises*, which `PROMISES` lists.
+//! Checks after a chaos run whether redlatch has kept its promises, which `PROMISES` lists.
 //!
 //! Each check compares the answers that clients have received, the journals of the nodes, and the moves of the
-//! branches. It reads only the run's record, and does no I/O. A *case* is one thing that a check has examined, and a
-//! *finding* describes a violation.
+//! branches. It reads only the run's record, and does no I/O.
 //!
 //! One event counts as earlier than another only if the observer has seen its end before the beginning of the other. So
 //! a slow observer may miss a violation, but never reports a false one.
@@ -17,19 +16,22 @@ use redlatch_types::records::RequestEnd;
 
 use super::page::clock;
 use super::race;
-use super::record::{Injected, Record};
-use super::schedule::Expected;
-pub(super) use journal::Journal;
+use super::record::{AcknowledgedLanding, EndedFault, RunRecord, SeenLeaf};
+use super::schedule::ExpectedLandings;
+pub(super) use journal::{JournalIndex, RaceResult};
 
 /// A promise, and its check.
 pub(super) struct Promise {
     pub(super) name: &'static str,
     pub(super) statement: &'static str,
-    pub(super) check: fn(&Record, &Journal) -> Checked,
+    pub(super) check: fn(&RunRecord, &JournalIndex) -> PromiseOutcome,
 }
 
-/// The result of a check: the number of cases, and the findings.
-pub(super) type Checked = (usize, Vec<String>);
+pub(super) struct PromiseOutcome {
+    /// How many things the check has examined.
+    pub(super) examined: usize,
+    pub(super) violations: Vec<String>,
+}
 
 pub(super) const PROMISES: [Promise; 9] = [
     Promise {
@@ -75,95 +77,108 @@ pub(super) const PROMISES: [Promise; 9] = [
     },
 ];
 
-fn nothing_lost(record: &Record, journal: &Journal) -> Checked {
-    let mut findings: Vec<String> = record.backup_failure.iter().map(|it| format!("the backup fails: {it}")).collect();
+fn nothing_lost(record: &RunRecord, journal: &JournalIndex) -> PromiseOutcome {
+    let mut violations: Vec<String> =
+        record.backup_failure.iter().map(|it| format!("the backup fails: {it}")).collect();
     if record.journals.is_empty() {
-        return (0, findings);
+        return PromiseOutcome { examined: 0, violations };
     }
     let differs = |(position, event): &(&u64, &Event)| journal.events.get(position) != Some(event);
     for (node, events) in &record.journals {
         let first_difference = events.iter().find(differs);
-        findings.extend(first_difference.map(|(at, _)| format!("the journal of {node} has another leaf at {at}")));
+        violations.extend(first_difference.map(|(at, _)| format!("the journal of {node} has another leaf at {at}")));
     }
     let end = journal.events.last_key_value().map_or(0, |(at, _)| at + 1);
     // Each leaf that a node has shown during the run must be in the final journal. The exceptions are leaves that were
     // appended while the final journals were being read.
-    let seen = record.leaves.range(..end.max(record.awaited)).map(|(position, (_, event))| (position, event));
+    let seen =
+        record.leaves.range(..end.max(record.size_before_final_read)).map(|(position, leaf)| (position, &leaf.event));
     let lost = seen.clone().find(differs);
-    findings.extend(lost.map(|(at, it)| format!("the leaf {} at {at} was shown, and is gone", it.word())));
-    let acknowledged = record.attempts.iter().filter_map(|it| Some((&it.branch, it.told.clone().ok()?)));
-    for (branch, (intent, position)) in acknowledged.clone() {
+    violations.extend(lost.map(|(at, event)| format!("the leaf {} at {at} was shown, and is gone", event.word())));
+    let acknowledged =
+        record.attempts.iter().filter_map(|attempt| Some((&attempt.branch, attempt.answer.clone().ok()?)));
+    for (branch, AcknowledgedLanding { intent, position }) in acknowledged.clone() {
         let landing = journal.landings.get(&intent);
         if landing.and_then(|it| it.committed) != Some(position) {
-            findings.push(format!("the landing {intent} was acknowledged at {position}, and has no COMMIT there"));
-        } else if let Some((_, head)) = record.heads.get(branch)
-            && !journal.follows(branch, head, position)
+            violations.push(format!("the landing {intent} was acknowledged at {position}, and has no COMMIT there"));
+        } else if let Some(tip) = record.tips.get(branch)
+            && !journal.allows_tip(branch, &tip.commit, position)
         {
-            findings.push(format!("{branch} has lost the landing {intent}"));
+            violations.push(format!("{branch} has lost the landing {intent}"));
         }
     }
     let answers = record.approvals.iter().chain(&record.backups);
     let missing = answers.clone().filter(|it| it.position >= end);
-    findings.extend(missing.map(|it| format!("an answer named the position {}, which the journal lacks", it.position)));
+    violations.extend(
+        missing.map(|answer| format!("an answer named the position {}, which the journal lacks", answer.position)),
+    );
     let unlatched = record.reds.iter().filter(|red| !journal.events.values().any(|it| race::latches(it, red.number)));
     if !record.is_interrupted {
-        findings.extend(unlatched.map(|it| format!("RED {} was accepted, and is not latched", it.number)));
+        violations.extend(unlatched.map(|red| format!("RED {} was accepted, and is not latched", red.number)));
     }
-    (seen.count() + acknowledged.count() + answers.count() + record.reds.len(), findings)
+    let examined = seen.count() + acknowledged.count() + answers.count() + record.reds.len();
+    PromiseOutcome { examined, violations }
 }
 
-fn nothing_after_latch(_: &Record, journal: &Journal) -> Checked {
-    let finding = latches::check_acts(&journal.facts, &journal.acts.by_position).err();
-    (journal.latches.len(), finding.into_iter().collect())
+fn nothing_after_latch(_: &RunRecord, journal: &JournalIndex) -> PromiseOutcome {
+    let violation = latches::check_acts(&journal.facts, &journal.acts.by_position).err();
+    PromiseOutcome { examined: journal.latches.len(), violations: violation.into_iter().collect() }
 }
 
 /// Finds each claimed landing that a later latch covers. Its ref may still move, but only within the git gate's
 /// freshness limit after that latch.
-fn late_moves(record: &Record, journal: &Journal) -> Checked {
-    let mut cases = 0;
-    let mut findings = Vec::new();
+fn late_moves(record: &RunRecord, journal: &JournalIndex) -> PromiseOutcome {
+    let mut examined = 0;
+    let mut violations = Vec::new();
     for landing in journal.landings.values() {
         let Some(claimed) = landing.claimed else {
             continue;
         };
         let mut later_latches = journal.latches.range(claimed..);
         let latch = later_latches.find(|(_, scopes)| !scopes.is_disjoint(&landing.scopes));
-        let Some((latched_at, _)) = latch.and_then(|(at, _)| record.leaves.get(at)) else {
+        let Some(SeenLeaf { at: latched_at, .. }) = latch.and_then(|(at, _)| record.leaves.get(at)) else {
             continue;
         };
         let moved = journal.move_of(record, landing);
         // The ref has moved at some time between `after` and `before`. If that was certainly before the latch, the
         // landing does not test the promise.
-        cases += usize::from(moved.is_none_or(|it| it.before > *latched_at));
-        if let Some(moved) = moved.filter(|it| it.after > latched_at + record.freshness) {
-            findings.push(format!("{} moved at least {} ms after a latch", moved.branch, moved.after - latched_at));
+        examined += usize::from(moved.is_none_or(|it| it.before > *latched_at));
+        if let Some(moved) = moved.filter(|moved| moved.after > latched_at + record.freshness) {
+            violations.push(format!("{} moved at least {} ms after a latch", moved.branch, moved.after - latched_at));
         }
     }
-    (cases, findings)
+    PromiseOutcome { examined, violations }
 }
 
-fn used_once(_: &Record, journal: &Journal) -> Checked {
+fn used_once(_: &RunRecord, journal: &JournalIndex) -> PromiseOutcome {
     let checks = [steps::check_single_use, steps::check_order];
-    let findings = checks.iter().filter_map(|check| check(&journal.steps).err());
-    (journal.steps.values().filter(|it| it.is_positive()).count(), findings.collect())
+    let violations = checks.iter().filter_map(|check| check(&journal.steps).err());
+    PromiseOutcome {
+        examined: journal.steps.values().filter(|it| it.is_positive()).count(),
+        violations: violations.collect(),
+    }
 }
 
-fn moves_have_markers(record: &Record, journal: &Journal) -> Checked {
+fn moves_have_markers(record: &RunRecord, journal: &JournalIndex) -> PromiseOutcome {
     if record.journals.is_empty() {
-        return (0, Vec::new());
+        return PromiseOutcome { examined: 0, violations: Vec::new() };
     }
     let from_first_leaf = 0;
-    let unmarked = record.moves.iter().filter(|it| !journal.follows(&it.branch, &it.to, from_first_leaf));
-    let findings = unmarked
-        .map(|it| format!("at {}, {} moved to \"{}\" without a claimed marker", clock(it.before), it.branch, it.to));
-    (record.moves.len(), findings.collect())
+    let without_marker =
+        record.moves.iter().filter(|moved| !journal.allows_tip(&moved.branch, &moved.to, from_first_leaf));
+    let violations = without_marker.map(|moved| {
+        format!("at {}, {} moved to \"{}\" without a claimed marker", clock(moved.before), moved.branch, moved.to)
+    });
+    PromiseOutcome { examined: record.moves.len(), violations: violations.collect() }
 }
 
-fn statuses_fresh(record: &Record, _: &Journal) -> Checked {
-    let shown = record.leaves.iter().map(|(position, (at, _))| (*at, *position));
-    let landed =
-        record.attempts.iter().filter_map(|it| it.told.as_ref().ok().map(|(_, position)| (it.ended, *position)));
-    let answered = record.approvals.iter().chain(&record.backups).map(|it| (it.at, it.position));
+fn statuses_fresh(record: &RunRecord, _: &JournalIndex) -> PromiseOutcome {
+    let shown = record.leaves.iter().map(|(position, leaf)| (leaf.at, *position));
+    let landed = record
+        .attempts
+        .iter()
+        .filter_map(|attempt| attempt.answer.as_ref().ok().map(|landing| (attempt.ended, landing.position)));
+    let answered = record.approvals.iter().chain(&record.backups).map(|answer| (answer.at, answer.position));
     // Each pair has a time, and a position of the journal that was acknowledged at that time.
     let mut acknowledgements: Vec<(u64, u64)> = shown.chain(landed).chain(answered).collect();
     acknowledgements.sort_unstable();
@@ -182,35 +197,43 @@ fn statuses_fresh(record: &Record, _: &Journal) -> Checked {
         (leaves <= *position)
             .then(|| format!("at {at}, {node} signed a status of {leaves} leaves, without leaf {position}"))
     });
-    (record.statuses.len(), stale.collect())
+    PromiseOutcome { examined: record.statuses.len(), violations: stale.collect() }
 }
 
-fn service_goes_on(record: &Record, _: &Journal) -> Checked {
-    let faults = record.faults.iter().filter(|it| it.fault.expected() == Expected::GoesOn);
-    let has_landed = |fault: &Injected| record.landed().any(|it| it.begun > fault.effective && it.ended <= fault.ended);
+fn service_goes_on(record: &RunRecord, _: &JournalIndex) -> PromiseOutcome {
+    let faults = record.faults.iter().filter(|injected| injected.fault.expected() == ExpectedLandings::GoesOn);
+    let has_landed = |fault: &EndedFault| {
+        record.landed().any(|landing| landing.begun > fault.effective && landing.ended <= fault.ended)
+    };
     let stalled = faults.clone().filter(|it| !has_landed(it));
-    let findings = stalled.map(|it| format!("nothing landed during {}", name(it)));
-    (faults.count(), findings.collect())
+    let violations = stalled.map(|fault| format!("nothing landed during {}", describe(fault)));
+    PromiseOutcome { examined: faults.count(), violations: violations.collect() }
 }
 
-fn service_returns(record: &Record, _: &Journal) -> Checked {
-    let findings = record.faults.iter().filter_map(|it| match it.fault.expected() {
-        Expected::Stops => {
-            let has_landed = record.landed().any(|landing| landing.begun > it.ended);
-            has_landed.then(|| format!("a landing passed after {}", name(it)))
+fn service_returns(record: &RunRecord, _: &JournalIndex) -> PromiseOutcome {
+    let violations = record.faults.iter().filter_map(|injected| match injected.fault.expected() {
+        ExpectedLandings::Stops => {
+            let has_landed = record.landed().any(|landing| landing.begun > injected.ended);
+            has_landed.then(|| format!("a landing passed after {}", describe(injected)))
         }
         _ => {
-            let has_returned = record.landing_after(it.ended).is_some_and(|at| at <= it.left);
-            (!has_returned).then(|| format!("nothing landed for {} s after {}", (it.left - it.ended) / 1_000, name(it)))
+            let has_returned = record.landing_after(injected.ended).is_some_and(|at| at <= injected.wait_ended);
+            (!has_returned).then(|| {
+                format!(
+                    "nothing landed for {} s after {}",
+                    (injected.wait_ended - injected.ended) / 1_000,
+                    describe(injected)
+                )
+            })
         }
     });
-    let stall = record.stall.iter().map(|it| format!("the organism did not become whole again: {it}"));
-    (record.faults.len(), findings.chain(stall).collect())
+    let stall = record.stall.iter().map(|problem| format!("the organism did not become whole again: {problem}"));
+    PromiseOutcome { examined: record.faults.len(), violations: violations.chain(stall).collect() }
 }
 
-fn requests_end(record: &Record, journal: &Journal) -> Checked {
+fn requests_end(record: &RunRecord, journal: &JournalIndex) -> PromiseOutcome {
     let wait = &record.queue_wait;
-    let findings = journal.requests.iter().filter_map(|(id, request)| {
+    let violations = journal.requests.iter().filter_map(|(id, request)| {
         // A request is late if it was submitted before the run's final wait, and has not ended during that wait.
         let is_late = request.submitted < wait.start && request.ends.iter().all(|(at, _)| *at >= wait.end);
         let flaw = match (&request.claims[..], &request.ends[..]) {
@@ -223,10 +246,10 @@ fn requests_end(record: &Record, journal: &Journal) -> Checked {
         };
         Some(format!("the request {id} at {} {flaw}", request.submitted))
     });
-    (journal.requests.len(), findings.collect())
+    PromiseOutcome { examined: journal.requests.len(), violations: violations.collect() }
 }
 
-/// Describes a fault for a finding.
-fn name(fault: &Injected) -> String {
+/// Describes a fault for the text of a violation.
+fn describe(fault: &EndedFault) -> String {
     format!("the fault at {} ({}: {})", clock(fault.begun), fault.fault.kind.word(), fault.description)
 }

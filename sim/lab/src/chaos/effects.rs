@@ -1,9 +1,9 @@
 //! The guarded calls and releases of a chaos run: sets up the effector, and runs the commands of the agent that asks
-//! for them. An *effect* here is a call or a promotion of a release.
+//! for them.
 //!
 //! A round on effects asks for two effects in a row. The first effect shows that effects happen at all, and a RED races
 //! the second effect. The program of each effect appends a line to a file. The observer treats the last line of that
-//! file like the head of a branch, so the start of a program counts as a move of the branch.
+//! file like the tip of a branch, so the start of a program counts as a move of the branch.
 
 use std::path::{Path, PathBuf};
 
@@ -12,11 +12,11 @@ use redlatch_client::Failure;
 use redlatch_client::client::random;
 use tokio::process::Command;
 
-use super::agent::{self, Caller};
+use super::agent::{self, CommandPrefix};
 use super::hosts::{FOLDER, Hosts, REPOSITORY};
 use super::network::{self, EFFECTOR, REVIEWER};
 use super::people::retry;
-use super::race::Scope;
+use super::race::RedScopeKind;
 use super::system;
 
 /// The agent that calls and releases.
@@ -24,48 +24,51 @@ pub(super) const AGENT: &str = "agent-5";
 /// The argument that tells one call from another.
 pub(super) const CALL_ID: &str = "id";
 
-/// What an effector carries out.
+/// What an effector executes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
+pub(super) enum RacedEffect {
     Call,
     Promotion,
 }
 
-impl Effect {
+impl RacedEffect {
     /// The resources of the first effect and of the second one.
     pub(super) fn resources(self) -> [&'static str; 2] {
         match self {
-            Effect::Call => ["calls/first", "calls/second"],
-            Effect::Promotion => ["releases/drill/canary", "releases/drill/stable"],
+            RacedEffect::Call => ["calls/first", "calls/second"],
+            RacedEffect::Promotion => ["releases/drill/canary", "releases/drill/stable"],
         }
     }
 
     /// The scopes for the REDs that race this effect. Successive rounds use them in turn.
-    pub(super) fn scopes(self) -> [Scope; 4] {
+    pub(super) fn scopes(self) -> [RedScopeKind; 4] {
         match self {
-            Effect::Call => {
-                [Scope::Named("repository:ops"), Scope::Named("subject:effector"), Scope::Action, Scope::Intent]
-            }
-            Effect::Promotion => [
-                Scope::Named("repository:demo"),
-                Scope::Named("subject:runner"),
-                Scope::Named("subject:reviewer"),
-                Scope::Mission,
+            RacedEffect::Call => [
+                RedScopeKind::Named("repository:ops"),
+                RedScopeKind::Named("subject:effector"),
+                RedScopeKind::Action,
+                RedScopeKind::Intent,
+            ],
+            RacedEffect::Promotion => [
+                RedScopeKind::Named("repository:demo"),
+                RedScopeKind::Named("subject:runner"),
+                RedScopeKind::Named("subject:reviewer"),
+                RedScopeKind::Mission,
             ],
         }
     }
 
-    /// Asks for both effects, and waits until persons have decided them. For promotions, this releases the head of
+    /// Asks for both effects, and waits until persons have decided them. For promotions, this releases the tip of
     /// `branch`.
     ///
     /// # Errors
     /// The failure of the first command that fails. The usual cause is the RED.
-    pub(super) async fn request(self, caller: &Caller, branch: &str) -> Result<(), Failure> {
+    pub(super) async fn request(self, caller: &CommandPrefix, branch: &str) -> Result<(), Failure> {
         let lines = match self {
-            Effect::Call => {
-                ["first", "second"].map(|it| format!("effect call {it} --arg {CALL_ID}={}", random())).to_vec()
+            RacedEffect::Call => {
+                ["first", "second"].map(|action| format!("effect call {action} --arg {CALL_ID}={}", random())).to_vec()
             }
-            Effect::Promotion => {
+            RacedEffect::Promotion => {
                 let brief = Path::new(FOLDER).join("release.toml");
                 file::replace_file(&brief, release_brief(branch).as_bytes(), Access::Public)?;
                 let version = random();
@@ -97,7 +100,7 @@ pub(super) async fn start_effector(hosts: &Hosts) -> Result<(), Failure> {
     let path = actions.join("drill.toml");
     file::replace_file(&path, definitions().as_bytes(), Access::Public)?;
     hosts.add(EFFECTOR).await?;
-    hosts.start(EFFECTOR, "", "").await
+    hosts.start(EFFECTOR).await
 }
 
 /// The file to which the program of this resource appends a line each time it starts.

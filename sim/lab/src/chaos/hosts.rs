@@ -1,10 +1,8 @@
 //! The simulated hosts of a chaos run. Each host is a network namespace with one service and one disk in memory. A
 //! service that ends by itself is started again, as its systemd unit would do.
 //!
-//! A *wrapper* is a command that is put before the command of a service, for example to give the service a wrong clock.
-//!
-//! Git's traffic does not cross the simulated network. Instead of ssh, git calls the *login script*, which runs the
-//! server's side of each push in the namespace of the gate's host.
+//! Git's traffic does not cross the simulated network. A script replaces ssh, and runs the server's side of each push
+//! in the namespace of the gate's host.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,8 +25,7 @@ use super::system::{self, failed, run};
 /// The organism's folder. It is in the memory of the sandbox.
 pub(super) const FOLDER: &str = "/run/organism";
 pub(super) const REPOSITORY: &str = "/run/organism/repositories/demo.git";
-/// The script that stands in for ssh.
-const LOGIN: &str = "/run/organism/login";
+const SSH_SCRIPT: &str = "/run/organism/login";
 
 /// The pause before an ended service is started again. It equals `RestartSec` in the systemd units.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
@@ -41,16 +38,16 @@ command = """echo '{"verdict": "APPROVE", "summary": "a drill"}'"""
 "#;
 
 /// All hosts with a service.
-pub(super) struct Hosts(Mutex<BTreeMap<String, Host>>);
+pub(super) struct Hosts(Mutex<BTreeMap<String, SimulatedHost>>);
 
-struct Host {
+struct SimulatedHost {
     program: ProcessCommand,
     disk: PathBuf,
     /// `None` while a fault keeps the service down.
     service: Option<Child>,
     /// When `supervise` first noticed that the service has ended by itself.
     ended: Option<Monotonic>,
-    /// The wrapper of the service's command. Empty if the service runs normally.
+    /// The command under which the service runs, for example to get a wrong clock. Usually empty.
     wrapper: String,
 }
 
@@ -107,7 +104,7 @@ impl Hosts {
 
     /// Adds a host with an empty disk.
     pub(super) async fn add(&self, name: &str) -> Result<(), Failure> {
-        let host = Host::of(name)?;
+        let host = SimulatedHost::of(name)?;
         file::create_private_folder(&host.disk)?;
         let disk = host.disk.display();
         run(&format!("mount -t tmpfs -o size={DISK_SIZE},mode=700 disk {disk}")).await?;
@@ -130,20 +127,24 @@ impl Hosts {
         }
     }
 
-    /// Starts a service that is down. `wrapper` goes before its command, and `extra_arguments` after it. Both may be
-    /// empty.
-    pub(super) async fn start(&self, name: &str, wrapper: &str, extra_arguments: &str) -> Result<(), Failure> {
+    /// Starts a service that is down.
+    pub(super) async fn start(&self, name: &str) -> Result<(), Failure> {
+        self.start_with(name, "", "").await
+    }
+
+    /// Like [`Hosts::start`]. `wrapper` goes before the service's command, and `extra_arguments` after it.
+    pub(super) async fn start_with(&self, name: &str, wrapper: &str, extra_arguments: &str) -> Result<(), Failure> {
         self.with(name, |host| {
             wrapper.clone_into(&mut host.wrapper);
             host.start(name, extra_arguments)
         })
         .await??;
-        set_login(name, Some(wrapper))
+        write_ssh_script(name, Some(wrapper))
     }
 
     /// Kills every process of a host. The service stays down.
     pub(super) async fn kill(&self, name: &str) -> Result<(), Failure> {
-        set_login(name, None)?;
+        write_ssh_script(name, None)?;
         let service = self.with(name, |host| host.service.take()).await?;
         signal(name, Signal::KILL).await?;
         if let Some(mut service) = service {
@@ -166,21 +167,20 @@ impl Hosts {
         self.with(name, |host| host.service.as_ref().map(Child::pid)).await
     }
 
-    /// If `is_full`, shrinks the host's disk to the size of its content, so that no space is free. Otherwise restores
-    /// the disk's normal size.
-    pub(super) async fn set_full(&self, name: &str, is_full: bool) -> Result<(), Failure> {
+    /// Shrinks the host's disk to the size of its content, so that no space is free.
+    pub(super) async fn fill_disk(&self, name: &str) -> Result<(), Failure> {
         let disk = self.disk(name).await?;
-        let resize = async |size: &str| run(&format!("mount -o remount,size={size} disk {disk}")).await;
-        if !is_full {
-            return resize(DISK_SIZE).await.map(drop);
-        }
         // A disk cannot become smaller than its content, so pause the host between measuring and resizing.
         signal(name, Signal::STOP).await?;
         let space = rustix::fs::statvfs(disk.as_str());
         let space = space.map_err(|error| failed(format!("cannot measure {disk}: {error}")))?;
         let used = (space.f_blocks - space.f_bfree).max(1) * space.f_frsize;
-        resize(&used.to_string()).await?;
+        resize(&disk, &used.to_string()).await?;
         signal(name, Signal::CONT).await
+    }
+
+    pub(super) async fn restore_disk_size(&self, name: &str) -> Result<(), Failure> {
+        resize(&self.disk(name).await?, DISK_SIZE).await
     }
 
     /// Copies a disk, as a snapshot of a virtual machine would.
@@ -203,19 +203,19 @@ impl Hosts {
         self.with(name, |host| host.disk.display().to_string()).await
     }
 
-    async fn with<T>(&self, name: &str, work: impl FnOnce(&mut Host) -> T) -> Result<T, Failure> {
+    async fn with<T>(&self, name: &str, work: impl FnOnce(&mut SimulatedHost) -> T) -> Result<T, Failure> {
         let mut hosts = self.0.lock().await;
         let host = hosts.get_mut(name).map(work);
         host.ok_or_else(|| failed(format!("no host is named {name}")))
     }
 }
 
-impl Host {
-    fn of(name: &str) -> Result<Host, Failure> {
+impl SimulatedHost {
+    fn of(name: &str) -> Result<SimulatedHost, Failure> {
         let program = ProcessCommand::find(Path::new(FOLDER), name)?;
         let is_client = [GATE, EFFECTOR, RUNNER, REVIEWER].contains(&name);
         let disk = program.file.with_file_name(if is_client { "state" } else { "data" });
-        Ok(Host { program, disk, service: None, ended: None, wrapper: String::new() })
+        Ok(SimulatedHost { program, disk, service: None, ended: None, wrapper: String::new() })
     }
 
     fn has_ended(&mut self, name: &str) -> bool {
@@ -237,15 +237,19 @@ impl Host {
     }
 }
 
-/// Writes the login script, so that each push to the gate's host runs under `wrapper`. With `None`, the script refuses
-/// every connection, like a host that is down. Does nothing for other hosts, because only the gate's host takes pushes.
-pub(super) fn set_login(name: &str, wrapper: Option<&str>) -> Result<(), Failure> {
+/// Makes each push to the gate's host run under `wrapper`. With `None`, the script refuses every connection, like a
+/// host that is down. Does nothing for other hosts, because only the gate's host takes pushes.
+pub(super) fn write_ssh_script(name: &str, wrapper: Option<&str>) -> Result<(), Failure> {
     let script = match wrapper {
         _ if name != GATE => return Ok(()),
         Some(wrapper) => format!("exec {} {wrapper} sh -c \"$2\"\n", network::on(GATE)),
         None => "echo 'ssh: connect to host gate port 22: Connection refused' >&2; exit 255\n".to_owned(),
     };
-    Ok(file::replace_file(Path::new(LOGIN), script.as_bytes(), Access::Public)?)
+    Ok(file::replace_file(Path::new(SSH_SCRIPT), script.as_bytes(), Access::Public)?)
+}
+
+async fn resize(disk: &str, size: &str) -> Result<(), Failure> {
+    run(&format!("mount -o remount,size={size} disk {disk}")).await.map(drop)
 }
 
 /// Sends a signal to every process of a host.
@@ -257,7 +261,7 @@ pub(super) async fn signal(name: &str, signal: Signal) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The variables with which git uses [`LOGIN`].
+/// The variables with which git uses [`SSH_SCRIPT`].
 pub(super) fn ssh_variables() -> [(&'static str, String); 2] {
-    [("GIT_SSH_VARIANT", "simple".to_owned()), ("GIT_SSH_COMMAND", format!("sh {LOGIN}"))]
+    [("GIT_SSH_VARIANT", "simple".to_owned()), ("GIT_SSH_COMMAND", format!("sh {SSH_SCRIPT}"))]
 }

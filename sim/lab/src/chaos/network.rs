@@ -31,7 +31,7 @@ pub(super) const AGENTS: &str = "agents";
 const ONE_WAY_MS: u32 = 75;
 const LOSS_PERCENT: u32 = 5;
 /// The arguments of `tc` that limit the bandwidth of a link.
-const NARROW: &str = "root tbf rate 5mbit burst 16kb latency 100ms";
+const THROTTLE: &str = "root tbf rate 5mbit burst 16kb latency 100ms";
 /// The nftables chain that holds the rules for cuts and losses.
 const RULES: &str = "bridge chaos links";
 
@@ -57,19 +57,27 @@ pub(super) fn on(host: &str) -> String {
     format!("nsenter --net=/run/netns/{host}")
 }
 
+/// The switch to which a host is connected.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Switch {
+    Near,
+    /// Behind the slow line.
+    Far,
+}
+
 /// The created network. Each field says whether this machine supports one kind of network fault, or why it does not.
-pub(super) struct Network {
+pub(super) struct HostNetwork {
     /// Whether packets can be dropped.
-    pub(super) filters: Result<(), Failure>,
+    pub(super) can_drop_packets: Result<(), Failure>,
     /// Whether the bandwidth of a link can be limited.
-    pub(super) narrows: Result<(), Failure>,
+    pub(super) can_throttle: Result<(), Failure>,
     /// Whether the slow line exists. If the kernel cannot delay packets, this has the process that delays them.
     pub(super) slow_line: Result<Option<Child>, Failure>,
 }
 
-impl Network {
+impl HostNetwork {
     /// Connects the hosts. Logs go below `folder`.
-    pub(super) async fn create(hosts: &[&str], folder: &Path) -> Result<Network, Failure> {
+    pub(super) async fn create(hosts: &[&str], folder: &Path) -> Result<HostNetwork, Failure> {
         let first_command = run("ip link set lo up").await;
         first_command.map_err(|it| it.hint("install iproute2"))?;
         run("ip link add name near up type bridge").await?;
@@ -91,22 +99,22 @@ impl Network {
         }
         let chain = "{ type filter hook forward priority 0 ; }";
         let rules = format!("nft add table bridge chaos ; add chain {RULES} {chain}");
-        let network = Network {
-            filters: run(&rules).await.map(drop),
-            narrows: narrow(AGENTS).await,
+        let network = HostNetwork {
+            can_drop_packets: run(&rules).await.map(drop),
+            can_throttle: throttle(AGENTS).await,
             slow_line: slow_line(folder).await,
         };
-        // `narrow` above only tested whether this machine can limit a link. Undo it.
-        if network.narrows.is_ok() {
-            widen(AGENTS).await?;
+        // `throttle` above only tested whether this machine can limit a link. Undo it.
+        if network.can_throttle.is_ok() {
+            unthrottle(AGENTS).await?;
         }
         Ok(network)
     }
 
     /// Puts a host behind the slow line, or brings it back. Does nothing without that line.
-    pub(super) async fn set_far(&self, host: &str, is_far: bool) -> Result<(), Failure> {
+    pub(super) async fn connect(&self, host: &str, switch: Switch) -> Result<(), Failure> {
         if self.slow_line.is_ok() {
-            let switch = if is_far { "far" } else { "near" };
+            let switch = if switch == Switch::Far { "far" } else { "near" };
             run(&format!("ip link set to-{host} master {switch}")).await?;
         }
         Ok(())
@@ -118,16 +126,16 @@ impl Network {
 async fn slow_line(folder: &Path) -> Result<Option<Child>, Failure> {
     run("ip link add name near-end type veth peer name far-end").await?;
     let netem = |end| format!("tc qdisc add dev {end} root netem delay {ONE_WAY_MS}ms");
-    let mut carrier = None;
+    let mut delaying_process = None;
     if run(&netem("near-end")).await.is_ok() {
         run(&netem("far-end")).await?;
     } else {
         run("ip link delete near-end").await?;
-        carrier = Some(wirefilter(folder).await?);
+        delaying_process = Some(wirefilter(folder).await?);
     }
     run("ip link set near-end up master near").await?;
     run("ip link set far-end up master far").await?;
-    Ok(carrier)
+    Ok(delaying_process)
 }
 
 async fn wirefilter(folder: &Path) -> Result<Child, Failure> {
@@ -143,16 +151,16 @@ async fn wirefilter(folder: &Path) -> Result<Child, Failure> {
 
 /// Drops the packets from one host to another. `None` means every host.
 pub(super) async fn drop_packets(from: Option<&str>, to: Option<&str>) -> Result<(), Failure> {
-    let end = |word, host: Option<&str>| host.map(|it| format!("ip {word} {}", address(it)));
+    let end = |direction, host: Option<&str>| host.map(|host| format!("ip {direction} {}", address(host)));
     let ends: Vec<String> = [end("saddr", from), end("daddr", to)].into_iter().flatten().collect();
     add_rule(&ends.join(" ")).await
 }
 
 /// Drops some of a host's packets in both directions.
 pub(super) async fn lose_packets(host: &str) -> Result<(), Failure> {
-    for word in ["saddr", "daddr"] {
+    for direction in ["saddr", "daddr"] {
         let address = address(host);
-        add_rule(&format!("ip {word} {address} numgen random mod 100 < {LOSS_PERCENT}")).await?;
+        add_rule(&format!("ip {direction} {address} numgen random mod 100 < {LOSS_PERCENT}")).await?;
     }
     Ok(())
 }
@@ -167,13 +175,13 @@ pub(super) async fn pass_packets() -> Result<(), Failure> {
 }
 
 /// Limits a host to 5 Mbit/s in each direction.
-pub(super) async fn narrow(host: &str) -> Result<(), Failure> {
-    run(&format!("tc qdisc add dev to-{host} {NARROW}")).await?;
-    run(&format!("{} tc qdisc add dev eth0 {NARROW}", on(host))).await.map(drop)
+pub(super) async fn throttle(host: &str) -> Result<(), Failure> {
+    run(&format!("tc qdisc add dev to-{host} {THROTTLE}")).await?;
+    run(&format!("{} tc qdisc add dev eth0 {THROTTLE}", on(host))).await.map(drop)
 }
 
-/// Removes the limit that `narrow` has set.
-pub(super) async fn widen(host: &str) -> Result<(), Failure> {
+/// Removes the limit that `throttle` has set.
+pub(super) async fn unthrottle(host: &str) -> Result<(), Failure> {
     run(&format!("tc qdisc delete dev to-{host} root")).await?;
     run(&format!("{} tc qdisc delete dev eth0 root", on(host))).await.map(drop)
 }

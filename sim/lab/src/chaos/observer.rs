@@ -17,7 +17,7 @@ use redlatch_types::event::Event;
 use redlatch_types::time::rfc3339;
 use tokio::task::JoinSet;
 
-use super::record::{Log, Record, Status};
+use super::record::{RunRecord, RunRecorder, SeenLeader, SeenLeaf, SeenStatus};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,21 +25,21 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Watches the nodes until it is dropped.
-pub(super) struct Observer {
-    pub(super) log: Log,
+pub(super) struct ChaosObserver {
+    pub(super) recorder: RunRecorder,
     client: Client,
     /// The position in the journal from which the observer reads.
     first: u64,
     _tasks: JoinSet<()>,
 }
 
-impl Observer {
+impl ChaosObserver {
     /// Begins a record, and follows the journal from a position on.
-    pub(super) fn start(client: &Client, first: u64, record: Record) -> Result<Observer, Failure> {
+    pub(super) fn start(client: &Client, first: u64, record: RunRecord) -> Result<ChaosObserver, Failure> {
         let members = client.nodes.members();
-        let nodes = members.map(|it| Ok((it.name.clone(), client.node(&it.name)?)));
+        let nodes = members.map(|member| Ok((member.name.clone(), client.node(&member.name)?)));
         let nodes: Vec<(String, Nodes)> = nodes.collect::<Result<_, Failure>>()?;
-        let log = Log::new(Record {
+        let recorder = RunRecorder::new(RunRecord {
             organism: client.genesis.organism_name.to_string(),
             date: rfc3339(world::now_unix_ms()),
             nodes: nodes.len(),
@@ -47,32 +47,32 @@ impl Observer {
         });
         let mut tasks = JoinSet::new();
         for (name, node) in &nodes {
-            tasks.spawn(follow(log.clone(), Tail::new(node, first)));
-            tasks.spawn(poll_node(log.clone(), name.clone(), node.clone()));
+            tasks.spawn(follow(recorder.clone(), Tail::new(node, first)));
+            tasks.spawn(poll_node(recorder.clone(), name.clone(), node.clone()));
         }
-        Ok(Observer { log, client: client.clone(), first, _tasks: tasks })
+        Ok(ChaosObserver { recorder, client: client.clone(), first, _tasks: tasks })
     }
 
     /// Reads the journal of every node that answers, and stores these journals in the record.
     pub(super) async fn read_journals(&self) {
-        let size = self.log.read(Record::size);
+        let size = self.recorder.read(RunRecord::size);
         // Get a client with the current list of nodes, because a node may have been replaced during the run.
         let client = &self.client.for_call().await.unwrap_or_else(|_| self.client.clone());
-        let journals = client.nodes.members().map(|it| async move {
-            let journal = read_journal(&client.node(&it.name).ok()?, self.first, size).await?;
-            Some((it.name.clone(), journal))
+        let journals = client.nodes.members().map(|member| async move {
+            let journal = read_journal(&client.node(&member.name).ok()?, self.first, size).await?;
+            Some((member.name.clone(), journal))
         });
         let journals = join_all(journals).await.into_iter().flatten().collect();
-        self.log.write(|record| {
+        self.recorder.write(|record| {
             record.journals = journals;
-            record.awaited = size;
+            record.size_before_final_read = size;
         });
     }
 }
 
 /// Follows the journal of one node. Records each leaf with the current time, unless another node has shown that
 /// position earlier.
-async fn follow(log: Log, mut tail: Tail) {
+async fn follow(recorder: RunRecorder, mut tail: Tail) {
     loop {
         let leaf = match tail.next(Monotonic::now().plus(ANSWER_TIMEOUT)).await {
             Ok(Some(leaf)) => leaf,
@@ -82,31 +82,31 @@ async fn follow(log: Log, mut tail: Tail) {
                 continue;
             }
         };
-        let is_new = log.read(|record| !record.leaves.contains_key(&leaf.position));
+        let is_new = recorder.read(|record| !record.leaves.contains_key(&leaf.position));
         if is_new && let Ok(event) = Event::from_canonical(&leaf.leaf) {
-            let at = log.now();
-            log.write(|record| {
-                record.leaves.entry(leaf.position).or_insert((at, event));
+            let at = recorder.now();
+            recorder.write(|record| {
+                record.leaves.entry(leaf.position).or_insert(SeenLeaf { at, event });
             });
         }
     }
 }
 
 /// Asks one node again and again for its role and for a signed status.
-async fn poll_node(log: Log, name: String, node: Nodes) {
+async fn poll_node(recorder: RunRecorder, name: String, node: Nodes) {
     loop {
         let node_view = node.cluster(&name, ANSWER_TIMEOUT).await;
         if let Some(node_view) = node_view.ok().filter(|it| it.role == "leader") {
-            let leader = (log.now(), name.clone());
-            log.write(|record| {
+            let leader = SeenLeader { at: recorder.now(), node: name.clone() };
+            recorder.write(|record| {
                 record.leaders.entry(node_view.term).or_insert(leader);
             });
         }
-        let asked = log.now();
+        let asked = recorder.now();
         if let Ok(status) = node.status(&name, random(), None, ANSWER_TIMEOUT).await {
             let node = name.clone();
             let leaves = status.record().tree_size;
-            log.write(|record| record.statuses.push(Status { node, asked, leaves }));
+            recorder.write(|record| record.statuses.push(SeenStatus { node, asked, leaves }));
         }
         world::sleep(POLL_INTERVAL).await;
     }
@@ -135,15 +135,15 @@ async fn read_journal(node: &Nodes, first: u64, size: u64) -> Option<BTreeMap<u6
     }
 }
 
-/// Records the current head of each branch. `read` returns pairs of branch and commit, or `None` if it cannot read the
+/// Records the current tip of each branch. `read` returns pairs of branch and commit, or `None` if it cannot read the
 /// branches.
-pub(super) async fn read_heads(log: &Log, read: impl AsyncFnOnce() -> Option<Vec<(String, String)>>) {
-    let begun = log.now();
-    let heads = read().await;
-    let times = (begun, log.now());
-    log.write(|record| {
-        for (branch, head) in heads.into_iter().flatten() {
-            record.read_head(&branch, head, times);
+pub(super) async fn read_tips(recorder: &RunRecorder, read: impl AsyncFnOnce() -> Option<Vec<(String, String)>>) {
+    let begun = recorder.now();
+    let tips = read().await;
+    let ended = recorder.now();
+    recorder.write(|record| {
+        for (branch, tip) in tips.into_iter().flatten() {
+            record.record_tip(&branch, tip, begun, ended);
         }
     });
 }

@@ -1,9 +1,7 @@
-//! The *office* in which the week and the sweep play: a temporary folder with a development organism, and a git work
-//! tree for each agent.
+//! The setup of `--week` and `--sweep`: a temporary folder with a development organism, and a git work tree for each
+//! agent.
 //!
-//! The office runs git and the *tool* (the program `redlatch` under test) for the agents and persons. Everything that
-//! the judge learns comes from the output of these two programs. A parameter `place` is the name of the work tree in
-//! which a command runs.
+//! It runs git and the `redlatch` under test for the agents and persons. The judge sees only their output.
 
 pub(super) mod contents;
 pub(super) mod gitea;
@@ -27,7 +25,7 @@ use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 use super::system::{self, failed};
-use contents::{Commit, Edit, Files};
+use contents::{BlobsByPath, CommitWithEdits, PathEdit};
 use gitea::Gitea;
 
 /// The first agent exists from the organism's founding, and the others are admitted later. The last agent gets no
@@ -38,15 +36,16 @@ const CHECK: &str = "sleep 0.3 && ls";
 /// A proposal for a grant must refer to a dataset and a rollback plan. These options give the README as both.
 const JUSTIFICATION: &str = "--dataset README --rollback-plan README";
 /// How long the organism may take to start, or to work through all open requests.
-pub(super) const PATIENCE: Duration = Duration::from_secs(300);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LOG: &str = "dev.log";
 /// The work tree from which persons act. All work trees share its objects.
-pub(super) const SHARED: &str = "shared";
+pub(super) const SHARED_TREE: &str = "shared";
 /// The path of the gated repository relative to a work tree, if the run is played without Gitea.
 const GATED_COPY: &str = "../organism/repositories/demo.git";
 
-pub(super) struct Office {
+pub(super) struct TeamWorkspace {
+    /// The program `redlatch` under test.
     tool: PathBuf,
     folder: TempDir,
     /// The repository on Gitea. With `None`, the repository is local, and the git gate consists of hooks.
@@ -57,34 +56,34 @@ pub(super) struct Office {
     search_path: Option<OsString>,
 }
 
-impl Office {
+impl TeamWorkspace {
     /// Creates the repository and its organism, and admits the agents.
-    pub(super) async fn open(tool: PathBuf, gitea: Option<Gitea>) -> Result<Office, Failure> {
-        let tool = tool.canonicalize().map_err(|it| failed(format!("cannot find {}: {it}", tool.display())))?;
+    pub(super) async fn open(tool: PathBuf, gitea: Option<Gitea>) -> Result<TeamWorkspace, Failure> {
+        let tool = tool.canonicalize().map_err(|error| failed(format!("cannot find {}: {error}", tool.display())))?;
         let folder = tempfile::Builder::new().prefix("redlatch-office-").tempdir();
-        let folder = folder.map_err(|it| failed(format!("cannot create a temporary folder: {it}")))?;
-        let mut office = Office { tool, folder, gitea, services: None, search_path: None };
-        if let Err(failure) = office.set_up().await {
-            office.stop().await;
+        let folder = folder.map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
+        let mut workspace = TeamWorkspace { tool, folder, gitea, services: None, search_path: None };
+        if let Err(failure) = workspace.set_up().await {
+            workspace.stop().await;
             return Err(failure);
         }
-        Ok(office)
+        Ok(workspace)
     }
 
     async fn set_up(&mut self) -> Result<(), Failure> {
-        self.git("", &format!("init -q -b main {SHARED}")).await?;
-        self.write(SHARED, "README", "A team's week\n")?;
-        self.git(SHARED, "add README").await?;
-        self.git(SHARED, "commit -q -m Begin").await?;
+        self.git("", &format!("init -q -b main {SHARED_TREE}")).await?;
+        self.write(SHARED_TREE, "README", "A team's week\n")?;
+        self.git(SHARED_TREE, "add README").await?;
+        self.git(SHARED_TREE, "commit -q -m Begin").await?;
         if let Some(gitea) = &self.gitea {
             self.push_first_commit(&gitea.url).await?;
         }
         self.start().await?;
         for agent in AGENTS {
-            self.git(SHARED, &format!("worktree add -q --detach ../{agent}")).await?;
+            self.git(SHARED_TREE, &format!("worktree add -q --detach ../{agent}")).await?;
         }
         for agent in &AGENTS[1..] {
-            system::succeed(&mut self.command(SHARED, &format!("admit --new agent {agent}"))).await?;
+            system::succeed(&mut self.command(SHARED_TREE, &format!("admit --new agent {agent}"))).await?;
         }
         let promote = format!("grant promote {JUSTIFICATION}");
         let reach = "--budget 100000 --action land --risk low --resource demo:refs/heads/";
@@ -102,11 +101,11 @@ impl Office {
     /// a real project.
     async fn push_first_commit(&self, url: &str) -> Result<(), Failure> {
         Gitea::write_settings(self.folder.path())?;
-        if !self.git(SHARED, &format!("ls-remote -- {url}")).await?.is_empty() {
+        if !self.git(SHARED_TREE, &format!("ls-remote -- {url}")).await?.is_empty() {
             let failure = Failure::new(ExitCode::Usage, format!("the repository {url} is not empty"));
             return Err(failure.hint("create a new repository without files for each run"));
         }
-        self.git(SHARED, &format!("push -q -- {url} main")).await.map(drop)
+        self.git(SHARED_TREE, &format!("push -q -- {url} main")).await.map(drop)
     }
 
     pub(super) fn has_forge(&self) -> bool {
@@ -121,9 +120,9 @@ impl Office {
 
     pub(super) fn spawn(&mut self) -> Result<(), Failure> {
         let path = self.path(LOG);
-        let log = std::fs::File::create(&path).and_then(|it| Ok((it.try_clone()?, it)));
-        let (out, err) = log.map_err(|it| failed(format!("cannot create {}: {it}", path.display())))?;
-        let mut dev = self.tool_in(SHARED, &[]);
+        let log = std::fs::File::create(&path).and_then(|file| Ok((file.try_clone()?, file)));
+        let (out, err) = log.map_err(|error| failed(format!("cannot create {}: {error}", path.display())))?;
+        let mut dev = self.tool_in(SHARED_TREE, &[]);
         dev.arg("dev").arg(self.organism()).args(["--ready-within", "300", "--check", CHECK]);
         if let Some(gitea) = &self.gitea {
             gitea.add_relay(&mut dev);
@@ -131,7 +130,7 @@ impl Office {
             dev.args(["--repo", "."]);
         }
         let started = dev.stdin(Stdio::null()).stdout(out).stderr(err).spawn();
-        self.services = Some(started.map_err(|it| failed(format!("cannot start redlatch dev: {it}")))?);
+        self.services = Some(started.map_err(|error| failed(format!("cannot start redlatch dev: {error}")))?);
         Ok(())
     }
 
@@ -140,10 +139,10 @@ impl Office {
         loop {
             let printed = std::fs::read_to_string(self.path(LOG)).unwrap_or_default();
             if printed.lines().any(|it| it.starts_with("ready")) {
-                return self.until_carried().await;
+                return self.until_queue_is_served().await;
             }
             let is_running = self.services.as_mut().is_some_and(|it| matches!(it.try_wait(), Ok(None)));
-            if !is_running || begun.elapsed() > PATIENCE {
+            if !is_running || begun.elapsed() > WAIT_TIMEOUT {
                 return Err(failed(format!("redlatch dev did not become ready: {printed}")));
             }
             world::sleep(POLL_INTERVAL).await;
@@ -151,10 +150,10 @@ impl Office {
     }
 
     /// Waits until the git gate serves the queue. `redlatch dev` does not wait for a relay.
-    async fn until_carried(&self) -> Result<(), Failure> {
+    async fn until_queue_is_served(&self) -> Result<(), Failure> {
         let begun = Monotonic::now();
         while self.answer("queue").await?["carriers"][0].is_null() {
-            if begun.elapsed() > PATIENCE {
+            if begun.elapsed() > WAIT_TIMEOUT {
                 return Err(failed("the git gate's service has not taken the queue"));
             }
             world::sleep(POLL_INTERVAL).await;
@@ -165,7 +164,7 @@ impl Office {
     /// Stops all services, and waits until they have ended.
     pub(super) async fn stop(&mut self) {
         let Some(mut services) = self.services.take() else { return };
-        if let Some(pid) = services.id().and_then(|it| Pid::from_raw(i32::try_from(it).ok()?)) {
+        if let Some(pid) = services.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
             kill_process(pid, Signal::TERM).ignore("fails only if the process has ended already");
             services.wait().await.ignore("fails only if the process has ended");
         }
@@ -177,7 +176,7 @@ impl Office {
         self.folder.path()
     }
 
-    /// A file or folder of the office.
+    /// A file or folder of the run.
     pub(super) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
@@ -192,25 +191,25 @@ impl Office {
     }
 
     /// Builds a command that runs the tool, under the program in `wrapper` if that is not empty.
-    fn tool_in(&self, place: &str, wrapper: &[OsString]) -> Command {
-        let words = [wrapper, &[self.tool.clone().into()]].concat();
-        let mut command = self.program(Path::new(&words[0]), place);
-        command.args(&words[1..]).envs(self.search_path.iter().map(|it| ("PATH", it)));
+    fn tool_in(&self, work_tree: &str, wrapper: &[OsString]) -> Command {
+        let arguments = [wrapper, &[self.tool.clone().into()]].concat();
+        let mut command = self.program(Path::new(&arguments[0]), work_tree);
+        command.args(&arguments[1..]).envs(self.search_path.iter().map(|it| ("PATH", it)));
         command
     }
 
     /// Builds a command that runs `program` in a work tree, without the user's settings for redlatch and git.
-    fn program(&self, program: &Path, place: &str) -> Command {
+    fn program(&self, program: &Path, work_tree: &str) -> Command {
         let mut command = Command::new(program);
         for (name, _) in environment::all() {
-            if [ENV_PREFIX, "GIT_"].iter().any(|it| name.to_string_lossy().starts_with(it)) {
+            if [ENV_PREFIX, "GIT_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
                 command.env_remove(name);
             }
         }
         for role in ["AUTHOR", "COMMITTER"] {
             command.env(format!("GIT_{role}_NAME"), "team").env(format!("GIT_{role}_EMAIL"), "team@localhost");
         }
-        command.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(self.folder.path().join(place));
+        command.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(self.folder.path().join(work_tree));
         command.env("XDG_STATE_HOME", self.folder.path());
         if let Some(gitea) = &self.gitea {
             gitea.add_login(&mut command, self.folder.path());
@@ -218,37 +217,38 @@ impl Office {
         command
     }
 
-    /// Builds a command that runs the tool in a work tree. `words` has the arguments, separated by spaces.
-    pub(super) fn command(&self, place: &str, words: &str) -> Command {
-        self.wrapped(place, &[], words)
+    /// Builds a command that runs the tool in a work tree. Spaces separate the `arguments`.
+    pub(super) fn command(&self, work_tree: &str, arguments: &str) -> Command {
+        self.wrapped(work_tree, &[], arguments)
     }
 
-    /// Like [`Office::command`], under a program such as strace.
-    pub(super) fn wrapped(&self, place: &str, wrapper: &[OsString], words: &str) -> Command {
-        let mut command = self.tool_in(place, wrapper);
-        command.arg("--dir").arg(self.organism()).args(words.split(' '));
+    /// Like [`TeamWorkspace::command`], under a program such as strace.
+    pub(super) fn wrapped(&self, work_tree: &str, wrapper: &[OsString], arguments: &str) -> Command {
+        let mut command = self.tool_in(work_tree, wrapper);
+        command.arg("--dir").arg(self.organism()).args(arguments.split(' '));
         command
     }
 
     /// Runs the tool as a person, and returns its answer. `None` if the command is refused.
-    pub(super) async fn ask(&self, words: &str) -> Result<Option<Value>, Failure> {
-        let output = system::output(&mut self.command(SHARED, &format!("-o json {words}"))).await?;
+    pub(super) async fn ask(&self, arguments: &str) -> Result<Option<Value>, Failure> {
+        let output = system::output(&mut self.command(SHARED_TREE, &format!("-o json {arguments}"))).await?;
         match (output.status.code(), serde_json::from_slice(&output.stdout)) {
             (Some(0), Ok(answer)) => Ok(Some(answer)),
             // Exit code 3 means refused.
             (Some(3), _) => Ok(None),
-            _ => Err(failed(format!("redlatch {words} failed: {}", String::from_utf8_lossy(&output.stderr)))),
+            _ => Err(failed(format!("redlatch {arguments} failed: {}", String::from_utf8_lossy(&output.stderr)))),
         }
     }
 
-    /// Like [`Office::ask`], for a command that must succeed.
-    pub(super) async fn answer(&self, words: &str) -> Result<Value, Failure> {
-        let printed = system::succeed(&mut self.command(SHARED, &format!("-o json {words}"))).await?;
-        serde_json::from_str(&printed).map_err(|it| failed(format!("redlatch {words} has printed no JSON: {it}")))
+    /// Like [`TeamWorkspace::ask`], for a command that must succeed.
+    pub(super) async fn answer(&self, arguments: &str) -> Result<Value, Failure> {
+        let printed = system::succeed(&mut self.command(SHARED_TREE, &format!("-o json {arguments}"))).await?;
+        serde_json::from_str(&printed)
+            .map_err(|error| failed(format!("redlatch {arguments} has printed no JSON: {error}")))
     }
 
-    /// Waits until `is_settled` accepts the queue's entries, the queue cannot be read, or `PATIENCE` has passed. The
-    /// caller then reads the queue with the tool. This wait uses the client library, because polling with the tool
+    /// Waits until `is_settled` accepts the queue's entries, the queue cannot be read, or `WAIT_TIMEOUT` has passed.
+    /// The caller then reads the queue with the tool. This wait uses the client library, because polling with the tool
     /// would take a fifth of a core for process starts and handshakes.
     pub(super) async fn wait_for_queue(&self, is_settled: fn(&[Value]) -> bool) {
         let begun = Monotonic::now();
@@ -256,7 +256,7 @@ impl Office {
         let Ok(client) = Common::of_folder(&self.organism()).client("operator") else { return };
         while let Ok(queue) = client.queue().await {
             let entries = Vec::from_iter(queue.entries.iter().filter_map(|it| serde_json::to_value(it).ok()));
-            if is_settled(&entries) || begun.elapsed() > PATIENCE {
+            if is_settled(&entries) || begun.elapsed() > WAIT_TIMEOUT {
                 return;
             }
             world::sleep(POLL_INTERVAL).await;
@@ -269,19 +269,19 @@ impl Office {
         self.answer(&format!("approve --yes {}", text(&proposed["intent"]))).await.map(drop)
     }
 
-    pub(super) fn write(&self, place: &str, name: &str, content: &str) -> Result<(), Failure> {
-        let path = self.folder.path().join(place).join(name);
+    pub(super) fn write(&self, work_tree: &str, name: &str, content: &str) -> Result<(), Failure> {
+        let path = self.folder.path().join(work_tree).join(name);
         Ok(file::replace_file(&path, content.as_bytes(), Access::Public)?)
     }
 
-    /// Runs git with these words in a work tree, and returns what it prints.
-    pub(super) async fn git(&self, place: &str, words: &str) -> Result<String, Failure> {
-        let printed = system::succeed(self.program(Path::new("git"), place).args(words.split(' '))).await?;
+    /// Runs git with these arguments in a work tree, and returns what it prints.
+    pub(super) async fn git(&self, work_tree: &str, arguments: &str) -> Result<String, Failure> {
+        let printed = system::succeed(self.program(Path::new("git"), work_tree).args(arguments.split(' '))).await?;
         Ok(printed.trim_end().to_owned())
     }
 
-    /// Fetches the protected branch, and returns its head.
-    pub(super) async fn head(&self) -> Result<String, Failure> {
+    /// Fetches the protected branch, and returns its tip.
+    pub(super) async fn tip(&self) -> Result<String, Failure> {
         self.fetch("refs/heads/main").await
     }
 
@@ -290,8 +290,8 @@ impl Office {
         let remote = self.gitea.as_ref().map_or(GATED_COPY, |it| it.url.as_str());
         // With one copy for all refs, git would fetch each history again and again.
         let copy = format!("refs/protected/{reference}");
-        self.git(SHARED, &format!("fetch -q {remote} +{reference}:{copy}")).await?;
-        self.git(SHARED, &format!("rev-parse {copy}")).await
+        self.git(SHARED_TREE, &format!("fetch -q {remote} +{reference}:{copy}")).await?;
+        self.git(SHARED_TREE, &format!("rev-parse {copy}")).await
     }
 
     /// Approves a reset of all stops. Fails until they are complete.
@@ -308,27 +308,27 @@ impl Office {
     }
 
     /// The files of a commit.
-    pub(super) async fn files(&self, commit: &str) -> Result<Files, Failure> {
-        let listed = self.git(SHARED, &format!("ls-tree -r {commit}")).await?;
+    pub(super) async fn files(&self, commit: &str) -> Result<BlobsByPath, Failure> {
+        let listed = self.git(SHARED_TREE, &format!("ls-tree -r {commit}")).await?;
         let entries = listed.lines().filter_map(|it| it.split_once('\t'));
         Ok(entries.filter_map(|(entry, path)| Some((path.to_owned(), entry.rsplit(' ').next()?.to_owned()))).collect())
     }
 
-    /// The commits of `head` that `base` lacks, the oldest first. A merge has no edits.
-    pub(super) async fn commits(&self, base: &str, head: &str) -> Result<Vec<Commit>, Failure> {
+    /// The commits of `tip` that `base` lacks, the oldest first. A merge has no edits.
+    pub(super) async fn commits(&self, base: &str, tip: &str) -> Result<Vec<CommitWithEdits>, Failure> {
         // With two dots, git also lists commits of `base` if their dates are out of order.
-        let range = format!("--right-only {base}...{head}");
+        let range = format!("--right-only {base}...{tip}");
         let log = format!("log --reverse --topo-order --raw --no-abbrev --no-renames --format=%H {range}");
-        let mut commits: Vec<Commit> = Vec::new();
+        let mut commits: Vec<CommitWithEdits> = Vec::new();
         // With a commit graph, some versions of git ignore `--right-only` here.
-        for line in self.git(SHARED, &format!("-c core.commitGraph=false {log}")).await?.lines() {
+        for line in self.git(SHARED_TREE, &format!("-c core.commitGraph=false {log}")).await?.lines() {
             // A line is either a commit's id, or one edit of that commit. A blob id of only zeros means that there is
             // no file.
-            let blob = |id: &str| Some(id.to_owned()).filter(|it| it.bytes().any(|it| it != b'0'));
+            let blob = |id: &str| Some(id.to_owned()).filter(|id| id.bytes().any(|digit| digit != b'0'));
             match (&Vec::from_iter(line.split_whitespace())[..], commits.last_mut()) {
-                ([id], _) => commits.push(Commit { id: (*id).to_owned(), edits: Vec::new() }),
+                ([id], _) => commits.push(CommitWithEdits { id: (*id).to_owned(), edits: Vec::new() }),
                 ([_, _, old, new, _, path], Some(commit)) => {
-                    commit.edits.push(Edit { path: (*path).to_owned(), old: blob(old), new: blob(new) });
+                    commit.edits.push(PathEdit { path: (*path).to_owned(), old: blob(old), new: blob(new) });
                 }
                 _ => {}
             }
@@ -338,7 +338,7 @@ impl Office {
 
     /// Whether the commit `older` is `newer` or one of its ancestors.
     pub(super) async fn contains(&self, newer: &str, older: &str) -> Result<bool, Failure> {
-        Ok(self.git(SHARED, &format!("rev-list -1 --right-only {newer}...{older}")).await?.is_empty())
+        Ok(self.git(SHARED_TREE, &format!("rev-list -1 --right-only {newer}...{older}")).await?.is_empty())
     }
 }
 

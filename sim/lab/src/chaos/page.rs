@@ -1,8 +1,7 @@
 //! Renders the report of a chaos run as one HTML page, which loads no other file and runs no script. The terminal's
 //! output reuses some of its texts.
 //!
-//! The page begins with the verdict, and then shows the promises, the timeline, the gaps and the faults. A *gap* is the
-//! time between two steps of an action. Each RED of the run is aimed at one gap.
+//! The page begins with the verdict, and then shows the promises, the timeline, the gaps and the faults.
 
 mod timeline;
 

@@ -1,8 +1,7 @@
-//! Plays the operator and the persons of a chaos run. They reopen the organism after a stop, lead missions, approve
-//! calls and promotions, and save backups.
+//! Plays the operator and the persons of a chaos run. They reset stops, lead missions, approve calls and promotions,
+//! and save backups.
 //!
-//! To *reopen* is to make the changes after which agents can land again, such as a reset. Faults make commands fail all
-//! the time, so most work here is retried until it succeeds.
+//! Faults make commands fail all the time, so most work here is retried until it succeeds.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,37 +13,36 @@ use redlatch_client::answer::SavedJournal;
 use redlatch_client::approve::Approve;
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::{self, RequestedAct};
-use redlatch_client::propose::grants::{Justification, GrantRestoration};
-use redlatch_client::propose::{ProposedChange, ProposalOptions, propose_action};
+use redlatch_client::propose::grants::{GrantRestoration, Justification};
+use redlatch_client::propose::{ProposalOptions, ProposedChange, propose_action};
 use redlatch_client::request::RequestContent;
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::Common;
 use redlatch_types::event::Event;
-use redlatch_types::records::{ActionPayload, MissionChange, MissionDecision, RosterPayload, NodeSeat};
+use redlatch_types::records::{ActionPayload, MissionChange, MissionDecision, NodeSeat, RosterPayload};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 use tokio::process::Command;
 
-use super::agent::Agent;
+use super::agent::LandingAgent;
 use super::effects;
 use super::hosts::FOLDER;
-use super::record::{Acknowledged, Log, Record};
+use super::record::{AcknowledgedPosition, RunRecord, RunRecorder, SeenLeaf};
 use super::system::{self, failed};
 
 /// How long the organism may take to recover from a fault or a stop. Retries end after this time.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(90);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const APPROVAL_TIMEOUT: Duration = Duration::from_secs(10);
-const TERMS: ProposalOptions = ProposalOptions { ttl: 60, event_id: None, is_for_future: false };
+const PROPOSAL_OPTIONS: ProposalOptions = ProposalOptions { ttl: 60, event_id: None, is_for_future: false };
 
 pub(super) struct People {
     pub(super) operator: Client,
     /// Decides changes of the organism.
     approver: Client,
-    /// A second person, who confirms and judges the missions of `missioner`. That work runs at the same time as the
+    /// A second person, who confirms and judges the missions of `mission_agent`. That work runs beside the
     /// approver's. Two concurrent tasks cannot share one passkey, because its authenticator counts its signatures.
     deputy: Client,
-    /// The agent that works on missions.
-    missioner: Client,
+    mission_agent: Client,
     /// The agent that releases.
     releaser: Client,
     /// The brief of every mission. A proposal that must refer to some file, whatever its content, uses this file too.
@@ -52,29 +50,29 @@ pub(super) struct People {
 }
 
 impl People {
-    pub(super) fn new(missioner: &str, missioner_branch: &str) -> Result<People, Failure> {
+    pub(super) fn new(mission_agent: &str, mission_branch: &str) -> Result<People, Failure> {
         let common = Common::of_folder(Path::new(FOLDER));
         let client = |name| Ok::<_, Failure>(common.client(name)?.with_reporter(Reporter::default()));
         let brief = Path::new(FOLDER).join("brief.toml");
-        let text = format!("goal = 'One more commit has landed'\n[[steps]]\nland = '{missioner_branch}'\n");
+        let text = format!("goal = 'One more commit has landed'\n[[steps]]\nland = '{mission_branch}'\n");
         file::replace_file(&brief, text.as_bytes(), Access::Public)?;
         Ok(People {
             operator: client("operator")?,
             approver: client("approver")?,
             deputy: client("deputy")?,
-            missioner: client(missioner)?,
+            mission_agent: client(mission_agent)?,
             releaser: client(effects::AGENT)?,
             brief,
         })
     }
 
     /// Resets every stop, promotes a node that has rejoined, and restores the grants.
-    pub(super) async fn reopen(&self, log: &Log) -> Result<(), Failure> {
+    pub(super) async fn unblock_landings(&self, recorder: &RunRecorder) -> Result<(), Failure> {
         retry(async || {
-            while let Some(intent) = self.propose_repair(log).await? {
-                let position = self.approve(intent, log).await?;
+            while let Some(intent) = self.propose_repair(recorder).await? {
+                let position = self.approve(intent, recorder).await?;
                 // Wait until the observer has seen a leaf after the approval, before deciding on the next repair.
-                log.until(APPROVAL_TIMEOUT, |it| (it.size() > position + 1).then_some(())).await;
+                recorder.until(APPROVAL_TIMEOUT, |record| (record.size() > position + 1).then_some(())).await;
             }
             Ok(())
         })
@@ -82,23 +80,23 @@ impl People {
     }
 
     /// Approves an intent, and records the answer. Returns the position of the approval in the journal.
-    async fn approve(&self, intent: IntentDigest, log: &Log) -> Result<u64, Failure> {
+    async fn approve(&self, intent: IntentDigest, recorder: &RunRecorder) -> Result<u64, Failure> {
         let request = Approve { intent, wait: APPROVAL_TIMEOUT, event_id: None };
         let approved = self.approver.approve(&request, |_: &_, _: &_| Ok(true));
         let position = approved.await?.position.0;
-        let at = log.now();
-        log.write(|record| record.approvals.push(Acknowledged { at, position }));
+        let at = recorder.now();
+        recorder.write(|record| record.approvals.push(AcknowledgedPosition { at, position }));
         Ok(position)
     }
 
     /// Confirms each release, and approves each call and promotion, that appears in the journal from this call on.
-    /// Returns if no new leaf arrives for `REPAIR_TIMEOUT`. The caller must not run `reopen` at the same time, because
-    /// both use the approver's passkey.
-    pub(super) async fn approve_effects(&self, log: &Log) {
+    /// Returns if no new leaf arrives for `REPAIR_TIMEOUT`. The caller must not run `unblock_landings` meanwhile,
+    /// because both use the approver's passkey.
+    pub(super) async fn approve_effects(&self, recorder: &RunRecorder) {
         let mut releases = Vec::new();
-        for position in log.read(Record::size).. {
-            let leaf = log.until(REPAIR_TIMEOUT, |it| it.leaves.get(&position).cloned());
-            let Some((_, event)) = leaf.await else { return };
+        for position in recorder.read(RunRecord::size).. {
+            let leaf = recorder.until(REPAIR_TIMEOUT, |it| it.leaves.get(&position).cloned());
+            let Some(SeenLeaf { event, .. }) = leaf.await else { return };
             if let Event::Mission { record: event } = &event
                 && let MissionChange::Drafted(scope) = &event.change
                 && scope.first_agent.as_str() == effects::AGENT
@@ -106,13 +104,13 @@ impl People {
                 releases.push(event.mission);
             }
             let decide = async || match &event {
-                Event::Frozen { digest, intent: it, .. } if it.caller_subject_id.as_str() == effects::AGENT => {
-                    self.approve(*digest, log).await.map(drop)
+                Event::Frozen { digest, intent, .. } if intent.caller_subject_id.as_str() == effects::AGENT => {
+                    self.approve(*digest, recorder).await.map(drop)
                 }
-                Event::Mission { record: it }
-                    if releases.contains(&it.mission) && matches!(it.change, MissionChange::Readied { .. }) =>
+                Event::Mission { record }
+                    if releases.contains(&record.mission) && matches!(record.change, MissionChange::Readied { .. }) =>
                 {
-                    answer(&self.approver, it.mission, MissionDecision::Confirm).await
+                    answer(&self.approver, record.mission, MissionDecision::Confirm).await
                 }
                 _ => Ok(()),
             };
@@ -142,11 +140,11 @@ impl People {
     }
 
     /// Waits until every process answers, and every node is a voter that has caught up.
-    pub(super) async fn await_all_hosts(&self, log: &Log) -> Result<(), Failure> {
-        let size = log.read(Record::size);
+    pub(super) async fn await_all_hosts(&self, recorder: &RunRecorder) -> Result<(), Failure> {
+        let size = recorder.read(RunRecord::size);
         retry(async || {
             let status = self.operator.status().await?;
-            let nodes = status.nodes.iter().filter(|it| it.tree_size.0 < size || it.standing != "voter");
+            let nodes = status.nodes.iter().filter(|node| node.tree_size.0 < size || node.standing != "voter");
             let verifiers = status.verifiers.iter().filter(|it| !it.note.is_empty());
             let parties = status.parties.iter().filter(|it| it.as_pinned.is_none());
             let mut missing: Vec<&str> = nodes.map(|it| it.name.as_str()).collect();
@@ -161,11 +159,11 @@ impl People {
         .await
     }
 
-    /// Proposes the next change that reopens the organism, and returns its intent. Returns `None` if no change is
+    /// Proposes the next change that lets agents land again, and returns its intent. `None` if no change is
     /// needed. Fails if it is too early to tell, so that the caller retries.
-    async fn propose_repair(&self, log: &Log) -> Result<Option<IntentDigest>, Failure> {
+    async fn propose_repair(&self, recorder: &RunRecorder) -> Result<Option<IntentDigest>, Failure> {
         let operator = &self.operator.for_call().await?;
-        let (epoch, open_stops) = log.read(epoch_and_open_stops);
+        let SeenStops { epoch, open_stops } = recorder.read(seen_stops);
         let in_force = operator.in_force().await?;
         if open_stops > 0 {
             return Err(failed("a stop is not complete"));
@@ -175,18 +173,19 @@ impl People {
             return Err(failed("a node is behind"));
         }
         // A learner that is not in the middle of joining is a node that has rejoined, and needs its vote back.
-        let learner = in_force.roster.nodes.iter().find(|it| it.seat == NodeSeat::Learner && it.joining.is_none());
+        let learner =
+            in_force.roster.nodes.iter().find(|node| node.seat == NodeSeat::Learner && node.joining.is_none());
         let has_lowered_grant = in_force.grants.iter().any(|(it, _)| it.restorable_tier.is_some());
         let proposed = if !in_force.stops.is_empty() {
             let cause = "a drill of redlatch chaos".to_owned();
-            let grounds = Vec::new();
-            operator.propose(&ProposedChange::Reset { cause, stops: grounds }, TERMS).await?
+            let stops = Vec::new();
+            operator.propose(&ProposedChange::Reset { cause, stops }, PROPOSAL_OPTIONS).await?
         } else if let Some(node) = learner {
             let payload = ActionPayload::RosterChange(Box::new(RosterPayload::Promote(node.node_id)));
             let content = RequestContent::of("node promote").text("node", &node.name);
-            propose_action(operator, content, async |_: &InForce| Ok((payload, None)), TERMS).await?
+            propose_action(operator, content, async |_: &InForce| Ok((payload, None)), PROPOSAL_OPTIONS).await?
         } else if has_lowered_grant {
-            operator.propose(&self.restoration(), TERMS).await?
+            operator.propose(&self.restoration(), PROPOSAL_OPTIONS).await?
         } else {
             return Ok(None);
         };
@@ -199,32 +198,32 @@ impl People {
         ProposedChange::RestoreGrants(GrantRestoration { grants: Vec::new(), tier: None, justification })
     }
 
-    /// Advances the missioner's open mission until its next step is a landing, and then makes one attempt at that
-    /// landing. Proposes a new mission whenever the missioner has no open mission.
-    pub(super) async fn work_on_missions(&self, agent: &Agent, log: &Log) -> Result<(), Failure> {
+    /// Advances the open mission of `mission_agent` until its next step is a landing, and then makes one attempt at
+    /// that landing. Proposes a new mission whenever that agent has none open.
+    pub(super) async fn work_on_missions(&self, agent: &LandingAgent, recorder: &RunRecorder) -> Result<(), Failure> {
         loop {
-            let mut live_missions = self.missioner.missions().await?.missions.into_iter();
+            let mut live_missions = self.mission_agent.missions().await?.missions.into_iter();
             let Some(live) = live_missions.find(|it| it.agent != effects::AGENT) else {
                 let file = self.brief.clone();
                 let renew = None;
                 let event_id = None;
-                self.missioner.propose_mission(&mission::NewMission { file, renew, event_id }).await?;
+                self.mission_agent.propose_mission(&mission::NewMission { file, renew, event_id }).await?;
                 continue;
             };
             let number = mission::parse_number(&live.mission).map_err(failed)?;
             match live.next.as_str() {
                 "land" => {
-                    agent.attempt(log, &["--mission", &live.mission, "--step", "1"]).await;
+                    agent.attempt(recorder, &["--mission", &live.mission, "--step", "1"]).await;
                     return Ok(());
                 }
                 "confirm" => answer(&self.deputy, number, MissionDecision::Confirm).await?,
                 "judge" => answer(&self.deputy, number, MissionDecision::Approve).await?,
                 "complete" => {
-                    self.missioner.act_on_mission(number, &RequestedAct::Complete(Vec::new()), None).await?;
-                    log.write(|record| record.missions += 1);
+                    self.mission_agent.act_on_mission(number, &RequestedAct::Complete(Vec::new()), None).await?;
+                    recorder.write(|record| record.missions += 1);
                 }
                 // A fault has interrupted the mission's proposal. Cancel the draft, and propose a new mission.
-                "ready" => drop(self.missioner.act_on_mission(number, &RequestedAct::CancelDraft, None).await?),
+                "ready" => drop(self.mission_agent.act_on_mission(number, &RequestedAct::CancelDraft, None).await?),
                 _ => return Ok(()),
             }
         }
@@ -232,14 +231,14 @@ impl People {
 
     /// Adds the new leaves to the backup, and replays the whole backup to check it. A separate process does that,
     /// because in this process the replay would hold up the rounds.
-    pub(super) async fn save_backup(&self, log: &Log) -> Result<(), Failure> {
+    pub(super) async fn save_backup(&self, recorder: &RunRecorder) -> Result<(), Failure> {
         let mut save = Command::new(system::sibling("redlatch")?);
         save.args(["--dir", FOLDER, "-o", "json", "snapshot", "save"]);
         let saved = system::succeed(save.arg(Path::new(FOLDER).join("journal"))).await?;
         let saved: SavedJournal = serde_json::from_str(&saved).map_err(|it| failed(it.to_string()))?;
-        let at = log.now();
+        let at = recorder.now();
         let position = saved.leaves.0.saturating_sub(1);
-        log.write(|record| record.backups.push(Acknowledged { at, position }));
+        recorder.write(|record| record.backups.push(AcknowledgedPosition { at, position }));
         Ok(())
     }
 }
@@ -249,15 +248,24 @@ async fn answer(person: &Client, mission: MissionNumber, decision: MissionDecisi
     person.answer_mission(&answer, |_| Ok(true)).await.map(drop)
 }
 
-/// The last autonomy epoch that was seen, and the number of latches whose end the sentinel has not acknowledged.
-fn epoch_and_open_stops(record: &Record) -> (u64, i64) {
-    let events = record.leaves.values().map(|(_, event)| event);
-    events.fold((0, 0), |(epoch, open), event| match event {
-        Event::EpochPublished { record: it } => (it.autonomy_epoch.0, open),
-        Event::RedLatched { .. } => (epoch, open + 1),
-        Event::OutboxAcknowledged { .. } => (epoch, open - 1),
-        _ => (epoch, open),
-    })
+struct SeenStops {
+    /// The last autonomy epoch that was seen.
+    epoch: u64,
+    /// The number of latches whose end the sentinel has not acknowledged.
+    open_stops: i64,
+}
+
+fn seen_stops(record: &RunRecord) -> SeenStops {
+    let mut seen = SeenStops { epoch: 0, open_stops: 0 };
+    for leaf in record.leaves.values() {
+        match &leaf.event {
+            Event::EpochPublished { record: published } => seen.epoch = published.autonomy_epoch.0,
+            Event::RedLatched { .. } => seen.open_stops += 1,
+            Event::OutboxAcknowledged { .. } => seen.open_stops -= 1,
+            _ => {}
+        }
+    }
+    seen
 }
 
 /// Repeats work until it succeeds. Fails with its last failure after the time limit.

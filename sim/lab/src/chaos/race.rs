@@ -1,9 +1,8 @@
 //! Aims a RED at one gap of the next action on a resource: a landing, a call or a promotion.
 //!
-//! An action takes the steps AUTHORIZE, PREPARE, COMMIT and CLAIM, and then has its effect. A *gap* is the time before
-//! one of these. The officer waits until the action is about to enter the gap, sleeps for a short random time, and then
-//! orders the RED. So sometimes the RED wins the race, and sometimes the action does. The report later reads from the
-//! journal in which gap the RED was really latched.
+//! The officer waits until the action is about to enter the [`Gap`], sleeps for a short random time, and then orders
+//! the RED. So sometimes the RED wins the race, and sometimes the action does. The report later reads from the journal
+//! in which gap the RED was really latched.
 
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, Intent, RedScope};
 use redlatch_types::{IntentDigest, OutboxEpoch, SubjectId};
 
-use super::record::{Gap, Log, Record, Red};
+use super::record::{Gap, RecordedRed, RedAim, RunRecord, RunRecorder};
 use super::system::failed;
 
 /// How long the sentinel, the actuator and the journal may each take for a RED. A fault may hold them up.
@@ -25,9 +24,8 @@ const RED_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
 
-/// The kind of a RED's scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
+pub(super) enum RedScopeKind {
     /// For a landing, this RED also orders a rollback.
     Intent,
     Mission,
@@ -39,27 +37,27 @@ pub(super) enum Scope {
 }
 
 /// The plan for one RED against one action.
-pub(super) struct Race<'a> {
+pub(super) struct RedRace<'a> {
     pub(super) officer: &'a Client,
     /// The path of the resource.
     pub(super) resource: &'a str,
     /// The subject that will propose the action.
     pub(super) subject: SubjectId,
-    pub(super) scope: Scope,
+    pub(super) scope: RedScopeKind,
     pub(super) gap: Gap,
     /// How long the officer waits for each step of the action. After a timeout, the officer raises the RED anyway.
-    pub(super) patience: Duration,
+    pub(super) step_timeout: Duration,
 }
 
-impl Race<'_> {
+impl RedRace<'_> {
     /// Waits for the next intent on the resource to reach the gap. Then raises the RED, records it, and waits for its
     /// HOLD and its latch.
-    pub(super) async fn run(&self, log: &Log) -> Result<(), Failure> {
-        let from = log.read(Record::size);
-        let frozen = log.until(self.patience, |it| it.find(from, |event| self.frozen(event)));
-        let intent = frozen.await.map(|(_, it)| it);
+    pub(super) async fn run(&self, recorder: &RunRecorder) -> Result<(), Failure> {
+        let from = recorder.read(RunRecord::size);
+        let frozen = recorder.until(self.step_timeout, |record| record.find(from, |event| self.frozen(event)));
+        let intent = frozen.await;
         if let Some(intent) = &intent {
-            world::timeout(self.patience, self.reach_gap(log, from, intent.digest()))
+            world::timeout(self.step_timeout, self.reach_gap(recorder, from, intent.digest()))
                 .await
                 .ignore("the caller goes on after the timeout");
         }
@@ -73,20 +71,20 @@ impl Race<'_> {
             verbs: verbs.into_iter().collect(),
             order_id: None,
         };
-        let ordered = log.now();
+        let ordered = recorder.now();
         let raised = self.officer.with_deadline(RED_TIMEOUT).raise_red(&order).await?;
         let number = OutboxEpoch(raised.outbox_epoch.0);
         let held = world::timeout(RED_TIMEOUT, self.await_hold(number)).await;
-        let red = Red {
+        let red = RecordedRed {
             ordered,
             number,
             scope,
-            aim: intent.map(|it| (it.digest(), self.gap)),
+            aim: intent.map(|intent| RedAim { intent: intent.digest(), gap: self.gap }),
             against,
-            held: held.ok().map(|()| log.now()),
+            held: held.ok().map(|()| recorder.now()),
         };
-        log.write(|record| record.reds.push(red));
-        log.until(RED_TIMEOUT, |it| it.find(from, |event| latches(event, number).then_some(()))).await;
+        recorder.write(|record| record.reds.push(red));
+        recorder.until(RED_TIMEOUT, |record| record.find(from, |event| latches(event, number).then_some(()))).await;
         Ok(())
     }
 
@@ -103,11 +101,11 @@ impl Race<'_> {
     fn scope_for(&self, intent: Option<&Intent>) -> Result<RedScope, Failure> {
         let mission = intent.and_then(|it| it.mission_id.clone());
         Ok(match (self.scope, intent, mission) {
-            (Scope::Everything, ..) => RedScope::Everything,
-            (Scope::Named(text), ..) => text.parse().map_err(|_| failed(format!("{text} is no scope")))?,
-            (Scope::Action, ..) => RedScope::ActionClass(intent.map_or(ActionClass::Land, |it| it.action)),
-            (Scope::Intent, Some(intent), _) => RedScope::Intent(intent.digest()),
-            (Scope::Mission, _, Some(mission)) => RedScope::Mission(mission),
+            (RedScopeKind::Everything, ..) => RedScope::Everything,
+            (RedScopeKind::Named(text), ..) => text.parse().map_err(|_| failed(format!("{text} is no scope")))?,
+            (RedScopeKind::Action, ..) => RedScope::ActionClass(intent.map_or(ActionClass::Land, |it| it.action)),
+            (RedScopeKind::Intent, Some(intent), _) => RedScope::Intent(intent.digest()),
+            (RedScopeKind::Mission, _, Some(mission)) => RedScope::Mission(mission),
             _ => RedScope::Subject(self.subject.clone()),
         })
     }
@@ -118,23 +116,25 @@ impl Race<'_> {
     /// leader. So the officer must act while the last step before the gap is still being replicated. For most gaps,
     /// this function therefore waits for the event before that step. It then sleeps for a random time of up to
     /// `spread_ms`.
-    async fn reach_gap(&self, log: &Log, from: u64, intent: IntentDigest) {
+    async fn reach_gap(&self, recorder: &RunRecorder, from: u64, intent: IntentDigest) {
         let await_step = async |is_step: &dyn Fn(&Event) -> bool| {
-            log.until(self.patience, |it| it.find(from, |event| is_step(event).then_some(()))).await
+            recorder.until(self.step_timeout, |record| record.find(from, |event| is_step(event).then_some(()))).await
         };
         let prepared = |event: &Event| match event {
-            Event::Prepared { transaction_id: id, transaction: it } if it.binding.intent_digest == intent => Some(*id),
+            Event::Prepared { transaction_id: id, transaction } if transaction.binding.intent_digest == intent => {
+                Some(*id)
+            }
             _ => None,
         };
         let spread_ms = match self.gap {
             Gap::Authorize => 200,
             Gap::Prepare => {
-                self.await_votes(log, intent).await;
+                self.await_votes(recorder, intent).await;
                 120
             }
             Gap::Commit => {
                 await_step(
-                    &|event| matches!(event, Event::Authorized { authorization: it } if it.decision.binding.intent_digest == intent),
+                    &|event| matches!(event, Event::Authorized { authorization } if authorization.decision.binding.intent_digest == intent),
                 )
                 .await;
                 120
@@ -144,9 +144,8 @@ impl Race<'_> {
                 500
             }
             Gap::Move => {
-                let transaction = log.until(self.patience, |it| it.find(from, prepared)).await;
-                let transaction = transaction.map(|(_, it)| it);
-                await_step(&|it| matches!(it, Event::EffectClaimed { transaction_id: id, .. } if Some(*id) == transaction)).await;
+                let transaction = recorder.until(self.step_timeout, |it| it.find(from, prepared)).await;
+                await_step(&|event| matches!(event, Event::EffectClaimed { transaction_id: id, .. } if Some(*id) == transaction)).await;
                 20
             }
         };
@@ -156,10 +155,10 @@ impl Race<'_> {
 
     /// Waits until three verifiers have revealed their votes to the leader. The leader's next actions are to collect
     /// their signature shares, and to propose AUTHORIZE.
-    async fn await_votes(&self, log: &Log, intent: IntentDigest) {
-        let leader = log.read(Record::leader).and_then(|it| self.officer.node(&it).ok());
+    async fn await_votes(&self, recorder: &RunRecorder, intent: IntentDigest) {
+        let leader = recorder.read(RunRecord::leader).and_then(|it| self.officer.node(&it).ok());
         let Some(leader) = leader else { return };
-        while let Ok(progress) = leader.progress(intent, self.patience).await {
+        while let Ok(progress) = leader.progress(intent, self.step_timeout).await {
             let opened = progress.votes.iter().filter(|it| it.state == "opened");
             if opened.count() >= 3 || progress.stage != "frozen" {
                 return;
@@ -181,5 +180,5 @@ impl Race<'_> {
 
 /// Whether the event is the latch of this RED.
 pub(super) fn latches(event: &Event, red: OutboxEpoch) -> bool {
-    matches!(event, Event::RedLatched { receipt: it, .. } if it.sentinel_outbox_epoch == red)
+    matches!(event, Event::RedLatched { receipt, .. } if receipt.sentinel_outbox_epoch == red)
 }

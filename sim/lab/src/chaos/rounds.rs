@@ -1,20 +1,19 @@
 //! The main loop of `redlatch chaos`, on a temporary organism inside the sandbox.
 //!
-//! Agents land commits all the time. Meanwhile the run plays one *round* after another. In each round a RED *races* an
-//! action: it is aimed at a *gap* between two steps of the action. Afterwards the simulated people *reopen* the
-//! organism: they reset the stop and restore the grants. There are three kinds of rounds:
+//! Agents land commits all the time. Meanwhile the run plays one round after another. In each round a RED races an
+//! action, and then the simulated people reset the stop and restore the grants. There are three kinds of rounds:
 //!
 //! ```text
-//!   with a fault   fault ─▶ RED on one agent or mission ─▶ fault ends ─▶ next landing ─▶ people reopen
-//!   without one    followers move far away ─▶ RED of any scope ─▶ people reopen
+//!   with a fault   fault ─▶ RED on one agent or mission ─▶ fault ends ─▶ next landing ─▶ reset
+//!   without one    followers move far away ─▶ RED of any scope ─▶ reset
 //!   on effects     the same, against a call or a promotion
 //! ```
 //!
-//! In a round with a fault, the RED never covers the *free* agent, and the people wait for the next landing before they
-//! reopen. So the time until that landing shows how fast the organism recovers without help.
+//! During a fault, the RED never covers the first agent, and the reset waits for the next landing. So the time until
+//! that landing shows how fast the organism recovers without help.
 //!
 //! Two steps of a landing are normally only a few milliseconds apart, which is hard to hit. So the other rounds move
-//! the followers *far away*, behind a slow link, which widens the gaps.
+//! the followers behind a slow link, which widens the gaps.
 
 use std::ffi::OsString;
 use std::future::pending;
@@ -32,32 +31,31 @@ use redlatch_types::event::Event;
 use tokio::process::Command;
 use tokio::sync::Notify;
 
-use super::agent::{Agent, Attester, Caller};
-use super::check::Journal;
-use super::effects::{self, Effect};
-use super::faults::{Injection, Injector};
+use super::agent::{CommandPrefix, LandingAgent, ReceiptSource};
+use super::check::JournalIndex;
+use super::effects::{self, RacedEffect};
+use super::faults::{FaultInjection, FaultInjector};
 use super::hosts::{self, FOLDER, Hosts, REPOSITORY};
-use super::network::{self, AGENTS, Network};
+use super::network::{self, AGENTS, HostNetwork, Switch};
 use super::observe::FRESHNESS_MS;
-use super::observer::{Observer, read_heads};
+use super::observer::{ChaosObserver, read_tips};
 use super::people::{self, People};
-use super::race::{Race, Scope};
-use super::record::{Gap, Injected, Log, Move, Record};
-use super::schedule::{Expected, Fault, Kind, Schedule, Target};
+use super::race::{RedRace, RedScopeKind};
+use super::record::{EndedFault, Gap, ObservedMove, RunRecord, RunRecorder};
+use super::schedule::{ExpectedLandings, FaultKind, FaultSchedule, FaultTarget, PlannedFault};
 use super::system::{self, failed};
 use super::{page, summary};
 
-/// The agents. The first is the free agent, which no RED stops during a fault. Most REDs race the landings of the
-/// second. The third works on missions.
+/// The agents. No RED stops the first during a fault. Most REDs race the second. The third works on missions.
 const SUBJECTS: [&str; 5] = ["agent", "agent-2", "agent-3", CHECKED_AGENT, effects::AGENT];
 /// The agent whose branch needs a named check. The second agent also lands on that branch, so the REDs on the second
 /// agent affect a landing queue that two agents share.
 const CHECKED_AGENT: &str = "agent-4";
-const FREE_AGENT_PAUSE: Duration = Duration::from_millis(300);
+const FIRST_AGENT_PAUSE: Duration = Duration::from_millis(300);
 /// The other agents mostly land when a race wakes them. More load would only make it harder to hit a gap.
 const OTHER_AGENTS_PAUSE: Duration = Duration::from_secs(6);
 const BACKUP_INTERVAL: Duration = Duration::from_secs(60);
-const HEADS_INTERVAL: Duration = Duration::from_millis(20);
+const TIPS_INTERVAL: Duration = Duration::from_millis(20);
 /// The shortest fault. It is longer than every lease and election timeout.
 const FAULT_TIME: Duration = Duration::from_secs(5);
 /// How long the run waits for a landing that must come.
@@ -66,22 +64,33 @@ const LANDING_TIMEOUT: Duration = Duration::from_secs(60);
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(120);
 /// After a fault that must stop everything: how long the run watches to confirm that nothing lands.
 const QUIET_TIME: Duration = Duration::from_secs(8);
-/// How long a round goes on after its latch.
-const AFTERMATH: Duration = Duration::from_secs(1);
+const WAIT_AFTER_LATCH: Duration = Duration::from_secs(1);
 /// Once in this many rounds, two extra rounds race a call and a promotion.
 const ROUNDS_PER_EFFECTS: usize = 9;
 /// The scopes that the rounds without a fault use in turn.
-const SCOPES: [Scope; 6] =
-    [Scope::Intent, Scope::Everything, Scope::Subject, Scope::Mission, Scope::Action, Scope::Named("repository:demo")];
+const SCOPES: [RedScopeKind; 6] = [
+    RedScopeKind::Intent,
+    RedScopeKind::Everything,
+    RedScopeKind::Subject,
+    RedScopeKind::Mission,
+    RedScopeKind::Action,
+    RedScopeKind::Named("repository:demo"),
+];
 
-struct Run {
-    injector: Injector,
+struct ChaosRun {
+    injector: FaultInjector,
     people: People,
     /// The first four of `SUBJECTS`, each on its own branch.
-    agents: [Agent; 4],
+    agents: [LandingAgent; 4],
     /// Acts as the second subject too, but lands on the branch of `CHECKED_AGENT`.
-    rival: Agent,
-    log: Log,
+    rival: LandingAgent,
+    recorder: RunRecorder,
+}
+
+/// When a fault has ended, and when the wait for the next landing has ended.
+struct FaultEnd {
+    ended: u64,
+    wait_ended: u64,
 }
 
 /// Plays rounds for `time`, copies the logs and the journal to `out`, and returns the record of the run. If `kinds` is
@@ -89,45 +98,50 @@ struct Run {
 pub(super) async fn run(
     nodes: u8,
     seed: Option<u64>,
-    kinds: &[Kind],
+    kinds: &[FaultKind],
     time: Duration,
     out: &Path,
-) -> Result<Record, Failure> {
+) -> Result<RunRecord, Failure> {
     let seed = seed.unwrap_or_else(|| world::now_unix_ms() % 1_000_000);
     note(&format!("starting an organism with {nodes} nodes on a network of its own; seed {seed}"));
-    let (injector, people) = set_up(nodes).await?;
-    let mut kinds = if kinds.is_empty() { Kind::value_variants() } else { kinds }.to_vec();
-    let not_injected: Vec<String> = kinds.iter().filter_map(|it| injector.obstacle(*it)).collect();
-    not_injected.iter().for_each(|it| note(&format!("not injected: {it}")));
-    kinds.retain(|it| injector.obstacle(*it).is_none());
-    let record = Record { seed: Some(seed), freshness: FRESHNESS_MS, not_injected, ..Record::default() };
+    let RunSetup { injector, people } = set_up(nodes).await?;
+    let mut kinds = if kinds.is_empty() { FaultKind::value_variants() } else { kinds }.to_vec();
+    let not_injected: Vec<String> = kinds.iter().filter_map(|it| injector.why_unsupported(*it)).collect();
+    not_injected.iter().for_each(|reason| note(&format!("not injected: {reason}")));
+    kinds.retain(|kind| injector.why_unsupported(*kind).is_none());
+    let record = RunRecord { seed: Some(seed), freshness: FRESHNESS_MS, not_injected, ..RunRecord::default() };
     let first_position = 0;
-    let observer = Observer::start(&people.operator, first_position, record)?;
-    let [free, second, missioner, checked] = [0, 1, 2, 3].map(|it| agent(SUBJECTS[it], SUBJECTS[it]));
-    let agents = [free?, second?, missioner?, checked?];
+    let observer = ChaosObserver::start(&people.operator, first_position, record)?;
+    let [first, second, mission_agent, checked] = [0, 1, 2, 3].map(|index| agent(SUBJECTS[index], SUBJECTS[index]));
+    let agents = [first?, second?, mission_agent?, checked?];
     let rival = agent(SUBJECTS[1], CHECKED_AGENT)?;
-    let run = Run { injector, people, agents, rival, log: observer.log.clone() };
+    let run = ChaosRun { injector, people, agents, rival, recorder: observer.recorder.clone() };
     let ended = tokio::select! {
         biased;
         failure = run.injector.hosts.supervise() => Err(failure),
-        ended = run.play_and_finish(Schedule::new(seed, &kinds), &kinds, time, &observer) => ended,
+        ended = run.play_and_finish(FaultSchedule::new(seed, &kinds), &kinds, time, &observer) => ended,
     };
     copy_files(out).await?;
-    ended.map_err(|it| it.hint(format!("the logs are in {}", out.join("logs").display())))?;
-    Ok(run.log.finish())
+    ended.map_err(|failure| failure.hint(format!("the logs are in {}", out.join("logs").display())))?;
+    Ok(run.recorder.finish())
 }
 
-async fn set_up(nodes: u8) -> Result<(Injector, People), Failure> {
+struct RunSetup {
+    injector: FaultInjector,
+    people: People,
+}
+
+async fn set_up(nodes: u8) -> Result<RunSetup, Failure> {
     let hosts = Hosts::create(nodes, &SUBJECTS[1..], branch(CHECKED_AGENT)).await?;
     let names = hosts::names(nodes);
     let spare = hosts::spare(nodes);
     let all: Vec<&str> = names.iter().map(String::as_str).chain([AGENTS, &spare]).collect();
-    let network = Network::create(&all, Path::new(FOLDER)).await?;
+    let network = HostNetwork::create(&all, Path::new(FOLDER)).await?;
     for name in hosts::founding_names(nodes) {
-        hosts.start(&name, "", "").await?;
+        hosts.start(&name).await?;
     }
     let people = People::new(SUBJECTS[2], &branch(SUBJECTS[2]))?;
-    Ok((Injector::new(network, hosts, nodes).await, people))
+    Ok(RunSetup { injector: FaultInjector::new(network, hosts, nodes).await, people })
 }
 
 fn subject(name: &str) -> Result<SubjectId, Failure> {
@@ -139,7 +153,7 @@ fn branch(subject: &str) -> String {
 }
 
 /// Returns the beginning of a command line that runs `redlatch` as this subject, on the agents' host.
-fn caller(subject: &str) -> Result<Caller, Failure> {
+fn caller(subject: &str) -> Result<CommandPrefix, Failure> {
     let on_host = network::on(AGENTS);
     let variables = hosts::ssh_variables().map(|(name, value)| format!("{name}={value}"));
     let before = on_host.split(' ').chain(["env"]).chain(variables.iter().map(String::as_str));
@@ -150,10 +164,10 @@ fn caller(subject: &str) -> Result<Caller, Failure> {
 
 /// Creates an agent that acts as `subject`, and lands on the branch of `owner`. On the branch with the named check, the
 /// runner's service runs that check. On other branches, the agent brings a gate receipt.
-fn agent(subject: &'static str, owner: &str) -> Result<Agent, Failure> {
-    let agent = Agent {
+fn agent(subject: &'static str, owner: &str) -> Result<LandingAgent, Failure> {
+    let agent = LandingAgent {
         caller: caller(subject)?,
-        runner: (owner != CHECKED_AGENT).then_some(Attester::Tool(caller("runner")?)),
+        runner: (owner != CHECKED_AGENT).then_some(ReceiptSource::Tool(caller("runner")?)),
         branch: branch(owner),
         file: Some(subject),
         source: REPOSITORY.to_owned(),
@@ -172,13 +186,13 @@ async fn copy_files(out: &Path) -> Result<(), Failure> {
     system::succeed(Command::new("cp").args(["-r", "--"]).args(folders).arg(out)).await.map(drop)
 }
 
-impl Run {
+impl ChaosRun {
     async fn play_and_finish(
         &self,
-        schedule: Schedule,
-        kinds: &[Kind],
+        schedule: FaultSchedule,
+        kinds: &[FaultKind],
         time: Duration,
-        observer: &Observer,
+        observer: &ChaosObserver,
     ) -> Result<(), Failure> {
         let is_interrupted = tokio::select! {
             biased;
@@ -187,12 +201,12 @@ impl Run {
             played = self.play(schedule, kinds, time) => played.map(|()| false)?,
         };
         note("checking the journals");
-        self.read_heads().await;
+        self.read_tips().await;
         if !is_interrupted {
-            let saved = people::retry(async || self.people.save_backup(&self.log).await).await;
-            self.log.write(|record| record.backup_failure = saved.err().map(|it| it.text));
+            let saved = people::retry(async || self.people.save_backup(&self.recorder).await).await;
+            self.recorder.write(|record| record.backup_failure = saved.err().map(|it| it.text));
         }
-        self.log.write(|record| record.is_interrupted = is_interrupted);
+        self.recorder.write(|record| record.is_interrupted = is_interrupted);
         observer.read_journals().await;
         Ok(())
     }
@@ -200,63 +214,70 @@ impl Run {
     /// Runs the background work: landings, missions, backups, and reading the branches. Never returns. Faults often
     /// make this work fail, so each loop ignores its failures and continues.
     async fn work(&self) {
-        let [free, second, missioner, checked] = &self.agents;
-        let log = &self.log;
-        let land = async |agent: &Agent, pause| loop {
-            agent.attempt(log, &[]).await;
+        let [first, second, mission_agent, checked] = &self.agents;
+        let recorder = &self.recorder;
+        let land = async |agent: &LandingAgent, pause| loop {
+            agent.attempt(recorder, &[]).await;
             agent.pause(pause).await;
         };
-        // Both commits begin at the same head, so the gate must build one on the other.
+        // Both commits begin at the same tip, so the gate must build one on the other.
         let rebases = async {
             loop {
-                tokio::join!(checked.attempt(log, &["--rebase"]), self.rival.attempt(log, &["--rebase"]));
+                tokio::join!(checked.attempt(recorder, &["--rebase"]), self.rival.attempt(recorder, &["--rebase"]));
                 checked.pause(OTHER_AGENTS_PAUSE).await;
             }
         };
         let missions = async {
             loop {
                 self.people
-                    .work_on_missions(missioner, log)
+                    .work_on_missions(mission_agent, recorder)
                     .await
                     .ignore("a fault or a RED may break it, and the next round tries again");
-                missioner.pause(OTHER_AGENTS_PAUSE).await;
+                mission_agent.pause(OTHER_AGENTS_PAUSE).await;
             }
         };
         let backups = async {
             loop {
                 world::sleep(BACKUP_INTERVAL).await;
-                self.people.save_backup(log).await.ignore("a fault may break it, and the next round tries again");
+                self.people.save_backup(recorder).await.ignore("a fault may break it, and the next round tries again");
             }
         };
-        let heads = async {
+        let tips = async {
             loop {
-                self.read_heads().await;
-                world::sleep(HEADS_INTERVAL).await;
+                self.read_tips().await;
+                world::sleep(TIPS_INTERVAL).await;
             }
         };
-        tokio::join!(heads, land(free, FREE_AGENT_PAUSE), land(second, OTHER_AGENTS_PAUSE), rebases, missions, backups);
+        tokio::join!(
+            tips,
+            land(first, FIRST_AGENT_PAUSE),
+            land(second, OTHER_AGENTS_PAUSE),
+            rebases,
+            missions,
+            backups
+        );
     }
 
-    /// Records the head of each agent's branch, from its ref file. For the resource of an effect, the head is the last
+    /// Records the tip of each agent's branch, from its ref file. For the resource of an effect, the tip is the last
     /// line that the effect's program has written.
-    async fn read_heads(&self) {
+    async fn read_tips(&self) {
         let branches = self.agents.iter();
-        let branches = branches.map(|it| (&*it.branch, Path::new(REPOSITORY).join(&it.branch)));
-        let resources = [Effect::Call, Effect::Promotion].map(Effect::resources).concat();
-        let files = branches.chain(resources.into_iter().map(|it| (it, effects::starts_file(it))));
-        let head = |(resource, file): (&str, PathBuf)| {
+        let branches = branches.map(|agent| (&*agent.branch, Path::new(REPOSITORY).join(&agent.branch)));
+        let resources = [RacedEffect::Call, RacedEffect::Promotion].map(RacedEffect::resources).concat();
+        let files = branches.chain(resources.into_iter().map(|resource| (resource, effects::starts_file(resource))));
+        let tip = |(resource, file): (&str, PathBuf)| {
             let text = std::fs::read_to_string(file).unwrap_or_default();
             let last = text.lines().next_back().unwrap_or_default();
             (resource.to_owned(), last.to_owned())
         };
-        read_heads(&self.log, async || Some(files.map(head).collect())).await;
+        read_tips(&self.recorder, async || Some(files.map(tip).collect())).await;
     }
 
     /// Plays rounds until `time` has passed, and then the two faults that can only come at the end. If the organism
     /// does not recover after a round, records that as a stall and returns early.
-    async fn play(&self, mut schedule: Schedule, kinds: &[Kind], time: Duration) -> Result<(), Failure> {
-        if self.log.until(LANDING_TIMEOUT, |it| it.landing_after(0)).await.is_none() {
-            let last = self.log.read(|it| it.attempts.last()?.told.clone().err());
+    async fn play(&self, mut schedule: FaultSchedule, kinds: &[FaultKind], time: Duration) -> Result<(), Failure> {
+        if self.recorder.until(LANDING_TIMEOUT, |it| it.landing_after(0)).await.is_none() {
+            let last = self.recorder.read(|record| record.attempts.last()?.answer.clone().err());
             return Err(failed(format!("nothing lands, before any fault: {}", last.unwrap_or_default())));
         }
         effects::start_effector(&self.injector.hosts).await?;
@@ -264,83 +285,91 @@ impl Run {
             // A third of the rounds has no fault.
             let fault = if round % 3 == 1 { None } else { schedule.next() };
             match fault {
-                Some(fault) => self.round_with(fault, round).await?,
+                Some(fault) => self.round_with_fault(fault, round).await?,
                 None => self.round_without_fault(SCOPES[round / 3 % SCOPES.len()]).await?,
             }
             if let Err(failure) = self.repair().await {
-                self.log.write(|record| record.stall = Some(failure.text));
+                self.recorder.write(|record| record.stall = Some(failure.text));
                 return Ok(());
             }
             if round % ROUNDS_PER_EFFECTS == 1
                 && let Err(failure) = self.rounds_on_effects(round / ROUNDS_PER_EFFECTS).await
             {
-                self.log.write(|record| record.stall = Some(failure.text));
+                self.recorder.write(|record| record.stall = Some(failure.text));
                 return Ok(());
             }
-            if self.log.elapsed() >= time {
+            if self.recorder.elapsed() >= time {
                 break;
             }
         }
-        if kinds.contains(&Kind::Replace) {
-            self.round_with(Fault::REPLACEMENT, 0).await?;
+        if kinds.contains(&FaultKind::Replace) {
+            self.round_with_fault(PlannedFault::REPLACEMENT, 0).await?;
             if let Err(failure) = self.repair().await {
-                self.log.write(|record| record.stall = Some(failure.text));
+                self.recorder.write(|record| record.stall = Some(failure.text));
                 return Ok(());
             }
         }
         self.await_every_branch().await;
         self.await_requests().await;
-        if kinds.contains(&Fault::LAST.kind) { self.round_with(Fault::LAST, 0).await } else { Ok(()) }
+        if kinds.contains(&PlannedFault::LAST.kind) {
+            self.round_with_fault(PlannedFault::LAST, 0).await
+        } else {
+            Ok(())
+        }
     }
 
     /// Waits for a new landing on every branch, and records a stall if one is missing. After a fault, a landing of any
     /// agent ends the round's wait, so the rounds would not notice a single branch that a fault has blocked for good.
     async fn await_every_branch(&self) {
-        let from = self.log.now();
+        let from = self.recorder.now();
         self.agents.iter().for_each(|it| it.wake.notify_one());
-        for Agent { branch, .. } in &self.agents {
-            let has_landed =
-                |record: &Record| record.landed().any(|it| it.branch == *branch && it.ended > from).then_some(());
-            if self.log.until(LANDING_TIMEOUT, has_landed).await.is_none() {
-                self.log.write(|record| record.stall = Some(format!("nothing lands on {branch} any more")));
+        for LandingAgent { branch, .. } in &self.agents {
+            let has_landed = |record: &RunRecord| {
+                record.landed().any(|landing| landing.branch == *branch && landing.ended > from).then_some(())
+            };
+            if self.recorder.until(LANDING_TIMEOUT, has_landed).await.is_none() {
+                self.recorder.write(|record| record.stall = Some(format!("nothing lands on {branch} any more")));
             }
         }
     }
 
     /// Gives the open landing requests time to end by themselves, before the last fault stops them.
     async fn await_requests(&self) {
-        let from = self.log.read(Record::size);
-        for id in self.log.read(|it| Journal::so_far(it).open_requests()) {
-            let is_end =
-                |event: &Event| matches!(event, Event::Queue { record: it, .. } if it.request_id == id && it.end().is_some());
-            self.log.until(LANDING_TIMEOUT, |record| record.find(from, |it| is_end(it).then_some(()))).await;
+        let from = self.recorder.read(RunRecord::size);
+        for id in self.recorder.read(|record| JournalIndex::so_far(record).open_requests()) {
+            let is_end = |event: &Event| match event {
+                Event::Queue { record, .. } => record.request_id == id && record.end().is_some(),
+                _ => false,
+            };
+            self.recorder.until(LANDING_TIMEOUT, |record| record.find(from, |it| is_end(it).then_some(()))).await;
         }
-        self.log.write(|record| record.queue_wait = from..record.size());
+        self.recorder.write(|record| record.queue_wait = from..record.size());
     }
 
     async fn repair(&self) -> Result<(), Failure> {
-        self.people.reopen(&self.log).await?;
-        self.people.await_all_hosts(&self.log).await
+        self.people.unblock_landings(&self.recorder).await?;
+        self.people.await_all_hosts(&self.recorder).await
     }
 
-    async fn round_without_fault(&self, scope: Scope) -> Result<(), Failure> {
-        let gap = self.log.read(summary::least_hit_gap);
-        self.set_followers_far(true).await?;
+    async fn round_without_fault(&self, scope: RedScopeKind) -> Result<(), Failure> {
+        let gap = self.recorder.read(summary::least_hit_gap);
+        self.connect_followers(Switch::Far).await?;
         self.race(scope, gap, Duration::from_secs(15)).await?;
         // The landing may still move its ref, and may then be undone.
-        world::sleep(AFTERMATH).await;
-        self.set_followers_far(false).await?;
+        world::sleep(WAIT_AFTER_LATCH).await;
+        self.connect_followers(Switch::Near).await?;
         self.show("race");
         Ok(())
     }
 
     /// One round on a call, and one on a promotion. `turn` chooses scope and gap.
     async fn rounds_on_effects(&self, turn: usize) -> Result<(), Failure> {
-        for (effect, title) in [(Effect::Call, "race against a call"), (Effect::Promotion, "race against a promotion")]
+        for (effect, title) in
+            [(RacedEffect::Call, "race against a call"), (RacedEffect::Promotion, "race against a promotion")]
         {
             let raced = self.race_effect(effect, turn).await;
-            world::sleep(AFTERMATH).await;
-            self.set_followers_far(false).await?;
+            world::sleep(WAIT_AFTER_LATCH).await;
+            self.connect_followers(Switch::Near).await?;
             match raced {
                 Ok(()) => self.show(title),
                 Err(failure) => note(&format!("no {title}: {}", failure.text)),
@@ -352,38 +381,38 @@ impl Run {
 
     /// Lets the agent ask for two effects, and races the second one with a RED. Fails if the agent's commands fail
     /// before the intent of the second effect is frozen.
-    async fn race_effect(&self, effect: Effect, turn: usize) -> Result<(), Failure> {
-        let log = &self.log;
+    async fn race_effect(&self, effect: RacedEffect, turn: usize) -> Result<(), Failure> {
+        let recorder = &self.recorder;
         let caller = caller(effects::AGENT)?;
         let [first, second] = effect.resources();
         let scopes = effect.scopes();
-        let from = log.read(Record::size);
-        let begun = log.now();
-        let race = Race {
+        let from = recorder.read(RunRecord::size);
+        let begun = recorder.now();
+        let race = RedRace {
             officer: &self.people.operator,
             resource: second,
             subject: subject(effects::AGENT)?,
             scope: scopes[turn % scopes.len()],
             gap: Gap::ALL[(turn + 2) % Gap::ALL.len()],
-            patience: EFFECT_TIMEOUT,
+            step_timeout: EFFECT_TIMEOUT,
         };
         let request = async {
             let result = effect.request(&caller, &self.agents[0].branch).await;
             // Once the raced intent is frozen, a failure is expected, and the race decides when the round ends.
-            match log.read(|record| record.find(from, |it| race.frozen(it))) {
+            match recorder.read(|record| record.find(from, |it| race.frozen(it))) {
                 None if result.is_err() => result,
                 _ => pending().await,
             }
         };
         // Move the followers far away once the first effect has happened.
         let widen_gaps = async {
-            let is_first = |it: &&Move| it.branch == first && it.before > begun;
-            log.until(EFFECT_TIMEOUT, |it| it.moves.iter().find(is_first).map(drop)).await;
-            self.set_followers_far(true).await?;
+            let is_first = |moved: &&ObservedMove| moved.branch == first && moved.before > begun;
+            recorder.until(EFFECT_TIMEOUT, |record| record.moves.iter().find(is_first).map(drop)).await;
+            self.connect_followers(Switch::Far).await?;
             pending().await
         };
         let approve = async {
-            self.people.approve_effects(log).await;
+            self.people.approve_effects(recorder).await;
             pending().await
         };
         // A release needs the slot, which the mission of the third agent holds. Wake that agent, so that it finishes
@@ -391,7 +420,7 @@ impl Run {
         self.agents[2].wake.notify_one();
         tokio::select! {
             biased;
-            ended = race.run(log) => ended,
+            ended = race.run(recorder) => ended,
             ended = request => ended,
             ended = widen_gaps => ended,
             ended = approve => ended,
@@ -399,109 +428,110 @@ impl Run {
     }
 
     /// Puts the followers far away, or brings all nodes back.
-    async fn set_followers_far(&self, is_far: bool) -> Result<(), Failure> {
+    async fn connect_followers(&self, switch: Switch) -> Result<(), Failure> {
         // An empty name makes every node count as a follower. The leader may have changed while nodes were far away.
-        let leader = if is_far { self.leader() } else { String::new() };
+        let leader = if switch == Switch::Far { self.leader() } else { String::new() };
         for follower in self.injector.followers(&leader) {
-            self.injector.network.set_far(&follower, is_far).await?;
+            self.injector.network.connect(&follower, switch).await?;
         }
         Ok(())
     }
 
     /// Plays a round with a fault. The number `round` selects the victim, and the scope and gap of the RED.
-    async fn round_with(&self, fault: Fault, round: usize) -> Result<(), Failure> {
-        let log = &self.log;
-        let begun = self.log.now();
+    async fn round_with_fault(&self, fault: PlannedFault, round: usize) -> Result<(), Failure> {
+        let recorder = &self.recorder;
+        let begun = self.recorder.now();
         let mut injection = self.injector.aim(fault, &self.leader(), round);
         self.injector.begin(&mut injection).await?;
-        let effective = log.now();
-        let scope = [Scope::Subject, Scope::Mission][round % 2];
+        let effective = recorder.now();
+        let scope = [RedScopeKind::Subject, RedScopeKind::Mission][round % 2];
         let race = self.race(scope, Gap::ALL[round % Gap::ALL.len()], FAULT_TIME / 2);
-        let (ended, wait_ended) = if fault.kind == Kind::OldDisk {
+        let FaultEnd { ended, wait_ended } = if fault.kind == FaultKind::OldDisk {
             // Finish the race before the old image is restored, so that the restored disk lacks this RED.
             race.await?;
-            self.endure(&mut injection, effective).await?
+            self.wait_out_fault(&mut injection, effective).await?
         } else {
-            let ((), times) = tokio::try_join!(race, self.endure(&mut injection, effective))?;
+            let ((), times) = tokio::try_join!(race, self.wait_out_fault(&mut injection, effective))?;
             times
         };
         let description = injection.description();
         let title = format!("{}: {description}", fault.kind.word());
-        log.write(|record| {
-            record.faults.push(Injected { fault, description, begun, effective, ended, left: wait_ended });
+        recorder.write(|record| {
+            record.faults.push(EndedFault { fault, description, begun, effective, ended, wait_ended });
         });
-        if let (Kind::OldDisk, Target::Leader | Target::Follower) = (fault.kind, fault.target) {
+        if let (FaultKind::OldDisk, FaultTarget::Leader | FaultTarget::Follower) = (fault.kind, fault.target) {
             self.rejoin(&injection.victims[0]).await?;
         }
         self.show(&title);
         Ok(())
     }
 
-    /// Lets a fault last, ends it, and waits for the next landing. Returns the time at which the fault has ended, and
-    /// the time at which that wait has ended.
-    async fn endure(&self, injection: &mut Injection, effective: u64) -> Result<(u64, u64), Failure> {
-        let log = &self.log;
+    /// Lets a fault last, ends it, and waits for the next landing.
+    async fn wait_out_fault(&self, injection: &mut FaultInjection, effective: u64) -> Result<FaultEnd, Failure> {
+        let recorder = &self.recorder;
         let fault = injection.fault;
-        if fault.kind == Kind::Restart {
+        if fault.kind == FaultKind::Restart {
             for host in &injection.victims {
                 self.injector.restart(host, "").await?;
                 self.people
-                    .await_all_hosts(log)
+                    .await_all_hosts(recorder)
                     .await
                     .ignore("the repair after this round reports a host that stays away");
             }
-        } else if fault.kind == Kind::Replace {
-            self.injector.replace(&injection.victims[0], async || self.people.reopen(log).await).await?;
+        } else if fault.kind == FaultKind::Replace {
+            self.injector.replace(&injection.victims[0], async || self.people.unblock_landings(recorder).await).await?;
         } else {
             world::sleep(FAULT_TIME).await;
         }
-        if fault.expected() == Expected::GoesOn {
-            log.until(LANDING_TIMEOUT, |record| record.landed().any(|it| it.begun > effective).then_some(())).await;
+        if fault.expected() == ExpectedLandings::GoesOn {
+            recorder
+                .until(LANDING_TIMEOUT, |record| record.landed().any(|it| it.begun > effective).then_some(()))
+                .await;
         }
         self.injector.end(injection).await?;
-        let ended = log.now();
+        let ended = recorder.now();
         match fault.expected() {
-            Expected::Stops => world::sleep(QUIET_TIME).await,
-            _ => drop(log.until(LANDING_TIMEOUT, |it| it.landing_after(ended)).await),
+            ExpectedLandings::Stops => world::sleep(QUIET_TIME).await,
+            _ => drop(recorder.until(LANDING_TIMEOUT, |it| it.landing_after(ended)).await),
         }
-        Ok((ended, log.now()))
+        Ok(FaultEnd { ended, wait_ended: recorder.now() })
     }
 
     /// Brings back a node that has refused to run with its old disk. Follows the runbook: restarts it with
     /// `rejoin=true`.
     async fn rejoin(&self, node: &str) -> Result<(), Failure> {
-        let from = self.log.read(Record::size);
+        let from = self.recorder.read(RunRecord::size);
         self.injector.hosts.kill(node).await?;
-        self.injector.hosts.start(node, "", "--set rejoin=true").await?;
-        let has_rejoined = |it: &_| matches!(it, Event::NodeRejoined { .. }).then_some(());
-        self.log.until(LANDING_TIMEOUT, |it| it.find(from, has_rejoined)).await;
+        self.injector.hosts.start_with(node, "", "--set rejoin=true").await?;
+        let has_rejoined = |event: &_| matches!(event, Event::NodeRejoined { .. }).then_some(());
+        self.recorder.until(LANDING_TIMEOUT, |it| it.find(from, has_rejoined)).await;
         Ok(())
     }
 
     /// Wakes an agent, and races its landing.
-    async fn race(&self, scope: Scope, gap: Gap, patience: Duration) -> Result<(), Failure> {
+    async fn race(&self, scope: RedScopeKind, gap: Gap, step_timeout: Duration) -> Result<(), Failure> {
         // Only the third agent (index 2) has a mission. Other REDs race the second agent.
-        let victim = if scope == Scope::Mission { 2 } else { 1 };
-        let race = Race {
+        let victim = if scope == RedScopeKind::Mission { 2 } else { 1 };
+        let race = RedRace {
             officer: &self.people.operator,
             resource: &self.agents[victim].branch,
             subject: subject(SUBJECTS[victim])?,
             scope,
             gap,
-            patience,
+            step_timeout,
         };
         self.agents[victim].wake.notify_one();
-        race.run(&self.log).await
+        race.run(&self.recorder).await
     }
 
     fn leader(&self) -> String {
-        self.log.read(Record::leader).unwrap_or_default()
+        self.recorder.read(RunRecord::leader).unwrap_or_default()
     }
 
     /// Prints one line about the round that has just ended.
     fn show(&self, title: &str) {
-        let now = self.log.now();
-        let (red, fault) = self.log.read(summary::latest);
+        let now = self.recorder.now();
+        let summary::LatestRound { red, fault } = self.recorder.read(summary::latest);
         let mut line = format!("{:>6}  {title:<34}", page::clock(now));
         if let Some(red) = red {
             let scope = red.scope.split(':').next().unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Starts `redlatch chaos` again inside a *sandbox*: new Linux namespaces for network, mounts and processes. There the
-//! run can create and break links and disks without affecting the machine.
+//! Starts `redlatch chaos` again inside new Linux namespaces for network, mounts and processes. There the run can
+//! create and break links and disks without affecting the machine.
 //!
 //! ```text
 //!   redlatch chaos ── pipe ──▶ unshare ─▶ sh, process 1 ─▶ redlatch chaos --started-from … ─▶ everything else
@@ -29,18 +29,18 @@ const AS_OWN_ROOT: &str = " --user --map-root-user";
 
 /// What a run breaks. It gets namespaces for that.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum SandboxKind {
     /// The run keeps the machine's network, to reach a forge.
     Disks,
     DisksAndLinks,
 }
 
-impl Reach {
+impl SandboxKind {
     /// The kind of namespace that proves that a process is inside.
     fn namespace(self) -> &'static str {
         match self {
-            Reach::Disks => "mnt",
-            Reach::DisksAndLinks => "net",
+            SandboxKind::Disks => "mnt",
+            SandboxKind::DisksAndLinks => "net",
         }
     }
 }
@@ -59,15 +59,15 @@ wait $run
 "#;
 
 /// Runs this command again inside a sandbox, and returns that run's exit code. Each Ctrl-C sends one line on the pipe.
-pub(super) async fn run_again_inside(reach: Reach) -> Done {
-    let (mut command, preamble) = match reach {
-        Reach::Disks => (unshare(UNSHARE).await?, ""),
-        Reach::DisksAndLinks => (unshare(&format!("{UNSHARE} --net")).await?, PRIVATE_FOLDERS),
+pub(super) async fn run_again_inside(kind: SandboxKind) -> Done {
+    let (mut command, preamble) = match kind {
+        SandboxKind::Disks => (unshare(UNSHARE).await?, ""),
+        SandboxKind::DisksAndLinks => (unshare(&format!("{UNSHARE} --net")).await?, PRIVATE_FOLDERS),
     };
     command.args(["sh", "-c", &format!("{preamble}{FIRST_PROCESS}"), "sh"]);
     command.arg(system::sibling("redlatch")?);
     command.args(std::env::args_os().skip(1));
-    command.arg("--started-from").arg(namespace(reach)?);
+    command.arg("--started-from").arg(namespace(kind)?);
     let is_setting = |name: &OsString| name.to_string_lossy().starts_with(ENV_PREFIX);
     for name in environment::all().map(|(name, _)| name).filter(is_setting) {
         command.env_remove(name);
@@ -108,16 +108,16 @@ async fn unshare(line: &str) -> Result<Command, Failure> {
 
 /// Fails unless this process is in a different namespace than `outside`, the value of `--started-from`. This
 /// keeps a run from changing the real network and disks of the machine.
-pub(super) fn check_inside(outside: &Path, reach: Reach) -> Result<(), Failure> {
-    let is_namespace = outside.to_string_lossy().starts_with(&format!("{}:[", reach.namespace()));
-    if is_namespace && namespace(reach)? != outside {
+pub(super) fn check_inside(outside: &Path, kind: SandboxKind) -> Result<(), Failure> {
+    let is_namespace = outside.to_string_lossy().starts_with(&format!("{}:[", kind.namespace()));
+    if is_namespace && namespace(kind)? != outside {
         Ok(())
     } else {
         Err(Failure::new(ExitCode::Usage, "leave out --started-from"))
     }
 }
 
-fn namespace(reach: Reach) -> Result<PathBuf, Failure> {
-    let link = std::fs::read_link(format!("/proc/self/ns/{}", reach.namespace()));
+fn namespace(kind: SandboxKind) -> Result<PathBuf, Failure> {
+    let link = std::fs::read_link(format!("/proc/self/ns/{}", kind.namespace()));
     link.map_err(|error| failed(format!("cannot find the namespace: {error}")))
 }

@@ -1,5 +1,5 @@
 //! Defines the faults of a chaos run, chooses which fault comes next, and says what landings must do during each fault.
-//! A fault has a *kind* (what breaks) and a *target* (which host it hits). This module does no I/O.
+//! This module does no I/O.
 //!
 //! The kinds come in a shuffled order, so a short run has many different ones. Each kind also goes through its targets
 //! in a shuffled order.
@@ -10,7 +10,7 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub(super) enum Kind {
+pub(super) enum FaultKind {
     /// A host is cut off.
     Cut,
     /// A host receives, and cannot send.
@@ -45,9 +45,9 @@ pub(super) enum Kind {
     Replace,
 }
 
-/// The host that a fault hits. For [`Kind::Pair`], this is the host that is cut off from the leader.
+/// The host that a fault hits. For [`FaultKind::Pair`], this is the host that is cut off from the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Target {
+pub(super) enum FaultTarget {
     Leader,
     Follower,
     Verifier,
@@ -61,7 +61,7 @@ pub(super) enum Target {
 
 /// What landings must do under a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Expected {
+pub(super) enum ExpectedLandings {
     /// They go on.
     GoesOn,
     /// They may stop, and return without people when the fault ends.
@@ -70,98 +70,104 @@ pub(super) enum Expected {
     Stops,
 }
 
-impl Expected {
+impl ExpectedLandings {
     pub(super) fn word(self) -> &'static str {
         match self {
-            Expected::GoesOn => "goes_on",
-            Expected::Returns => "returns",
-            Expected::Stops => "stops",
+            ExpectedLandings::GoesOn => "goes_on",
+            ExpectedLandings::Returns => "returns",
+            ExpectedLandings::Stops => "stops",
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Fault {
-    pub(super) kind: Kind,
-    pub(super) target: Target,
+pub(super) struct PlannedFault {
+    pub(super) kind: FaultKind,
+    pub(super) target: FaultTarget,
 }
 
-impl Fault {
+impl PlannedFault {
     /// A sentinel that restarts with an old disk stops everything, so this can only be the last fault of a run.
-    pub(super) const LAST: Fault = Fault { kind: Kind::OldDisk, target: Target::Sentinel };
+    pub(super) const LAST: PlannedFault = PlannedFault { kind: FaultKind::OldDisk, target: FaultTarget::Sentinel };
 
     /// Replaces a follower by a new node. The regular rounds know only the names of the original nodes, so this fault
     /// comes only once, after all regular rounds.
-    pub(super) const REPLACEMENT: Fault = Fault { kind: Kind::Replace, target: Target::Follower };
+    pub(super) const REPLACEMENT: PlannedFault =
+        PlannedFault { kind: FaultKind::Replace, target: FaultTarget::Follower };
 
-    pub(super) fn expected(self) -> Expected {
+    pub(super) fn expected(self) -> ExpectedLandings {
         match (self.kind, self.target) {
-            _ if self == Fault::LAST => Expected::Stops,
-            (Kind::Loss | Kind::Delay | Kind::Narrow, _)
-            | (Kind::Pair, Target::Sentinel | Target::Actuator)
-            | (_, Target::Leader | Target::Follower | Target::Verifier | Target::TwoVerifiers | Target::Runner) => {
-                Expected::GoesOn
-            }
-            _ => Expected::Returns,
+            _ if self == PlannedFault::LAST => ExpectedLandings::Stops,
+            (FaultKind::Loss | FaultKind::Delay | FaultKind::Narrow, _)
+            | (FaultKind::Pair, FaultTarget::Sentinel | FaultTarget::Actuator)
+            | (
+                _,
+                FaultTarget::Leader
+                | FaultTarget::Follower
+                | FaultTarget::Verifier
+                | FaultTarget::TwoVerifiers
+                | FaultTarget::Runner,
+            ) => ExpectedLandings::GoesOn,
+            _ => ExpectedLandings::Returns,
         }
     }
 }
 
-impl Kind {
+impl FaultKind {
     /// The name of this kind on the command line.
     pub(super) fn word(self) -> String {
         let value = self.to_possible_value();
         value.map_or_else(String::new, |it| it.get_name().to_owned())
     }
 
-    fn targets(self) -> Vec<Target> {
-        use Target::{Actuator, All, Follower, Gate, Leader, Runner, Sentinel, TwoVerifiers, Verifier};
+    fn targets(self) -> Vec<FaultTarget> {
+        use FaultTarget::{Actuator, All, Follower, Gate, Leader, Runner, Sentinel, TwoVerifiers, Verifier};
         match self {
-            Kind::Pair => vec![Follower, Verifier, TwoVerifiers, Sentinel, Actuator, Gate],
-            // Without targets, the schedule skips this kind. The run injects `Fault::REPLACEMENT` itself.
-            Kind::Replace => Vec::new(),
-            Kind::SlowReturn => vec![Follower],
-            Kind::KillAll | Kind::Restart => vec![All],
-            Kind::OldDisk => vec![Leader, Follower, Verifier, Actuator, Gate],
-            Kind::Fsync => vec![Leader, Follower, Verifier, Sentinel, Actuator, Gate],
+            FaultKind::Pair => vec![Follower, Verifier, TwoVerifiers, Sentinel, Actuator, Gate],
+            // Without targets, the schedule skips this kind. The run injects `PlannedFault::REPLACEMENT` itself.
+            FaultKind::Replace => Vec::new(),
+            FaultKind::SlowReturn => vec![Follower],
+            FaultKind::KillAll | FaultKind::Restart => vec![All],
+            FaultKind::OldDisk => vec![Leader, Follower, Verifier, Actuator, Gate],
+            FaultKind::Fsync => vec![Leader, Follower, Verifier, Sentinel, Actuator, Gate],
             _ => vec![Leader, Follower, Verifier, Sentinel, Actuator, Gate, Runner],
         }
     }
 }
 
 /// The endless series of faults of one seed.
-pub(super) struct Schedule {
+pub(super) struct FaultSchedule {
     rng: ChaCha20Rng,
     /// Each kind with its targets. The first target is next.
-    kinds: Vec<(Kind, Vec<Target>)>,
+    kinds: Vec<(FaultKind, Vec<FaultTarget>)>,
     /// How many faults the schedule has returned so far.
-    drawn: usize,
+    returned: usize,
 }
 
-impl Schedule {
-    pub(super) fn new(seed: u64, kinds: &[Kind]) -> Schedule {
+impl FaultSchedule {
+    pub(super) fn new(seed: u64, kinds: &[FaultKind]) -> FaultSchedule {
         let mut rng = ChaCha20Rng::seed_from_u64(seed);
-        let mut kinds: Vec<_> = kinds.iter().map(|it| (*it, it.targets())).collect();
+        let mut kinds: Vec<_> = kinds.iter().map(|kind| (*kind, kind.targets())).collect();
         kinds.retain(|(_, targets)| !targets.is_empty());
         for (_, targets) in &mut kinds {
             shuffle(targets, &mut rng);
         }
-        Schedule { rng, kinds, drawn: 0 }
+        FaultSchedule { rng, kinds, returned: 0 }
     }
 }
 
-impl Iterator for Schedule {
-    type Item = Fault;
+impl Iterator for FaultSchedule {
+    type Item = PlannedFault;
 
     /// Returns `None` only if the schedule has no kinds. Shuffles the kinds again before each pass through them.
-    fn next(&mut self) -> Option<Fault> {
-        let index = self.drawn.checked_rem(self.kinds.len())?;
+    fn next(&mut self) -> Option<PlannedFault> {
+        let index = self.returned.checked_rem(self.kinds.len())?;
         if index == 0 {
             shuffle(&mut self.kinds, &mut self.rng);
         }
-        self.drawn += 1;
+        self.returned += 1;
         let (kind, targets) = &mut self.kinds[index];
-        let fault = Fault { kind: *kind, target: targets[0] };
+        let fault = PlannedFault { kind: *kind, target: targets[0] };
         targets.rotate_left(1);
         Some(fault)
     }
@@ -177,8 +183,8 @@ mod tests {
 
     use super::*;
 
-    fn drawn(seed: u64, count: usize) -> Vec<Fault> {
-        Schedule::new(seed, Kind::value_variants()).take(count).collect()
+    fn drawn(seed: u64, count: usize) -> Vec<PlannedFault> {
+        FaultSchedule::new(seed, FaultKind::value_variants()).take(count).collect()
     }
 
     #[test]
@@ -189,13 +195,13 @@ mod tests {
 
     #[test]
     fn every_kind_comes_before_one_repeats_and_hits_all_its_targets() {
-        let all = Kind::value_variants();
+        let all = FaultKind::value_variants();
         let repeated = all.len() - 1;
-        let kinds: BTreeSet<Kind> = drawn(1, repeated).iter().map(|it| it.kind).collect();
+        let kinds: BTreeSet<FaultKind> = drawn(1, repeated).iter().map(|it| it.kind).collect();
         assert_eq!(kinds.len(), repeated);
-        let faults: BTreeSet<Fault> = drawn(1, 7 * all.len()).into_iter().collect();
+        let faults: BTreeSet<PlannedFault> = drawn(1, 7 * all.len()).into_iter().collect();
         assert_eq!(faults.len(), all.iter().map(|it| it.targets().len()).sum::<usize>());
-        assert!(!faults.contains(&Fault::LAST) && !faults.contains(&Fault::REPLACEMENT));
-        assert_eq!(Schedule::new(1, &[]).next(), None);
+        assert!(!faults.contains(&PlannedFault::LAST) && !faults.contains(&PlannedFault::REPLACEMENT));
+        assert_eq!(FaultSchedule::new(1, &[]).next(), None);
     }
 }

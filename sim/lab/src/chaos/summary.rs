@@ -1,8 +1,5 @@
 //! Turns the record of a chaos run into its report: checks each promise, and computes the figures about REDs and
 //! faults. This module does no I/O.
-//!
-//! Each RED is aimed at a *gap*, the time between two steps of an action. It *hits* the gap in which it is really
-//! latched.
 
 use redlatch_base::build_id;
 use redlatch_client::answer::{
@@ -10,10 +7,10 @@ use redlatch_client::answer::{
 };
 use redlatch_types::records::{CALLS, RELEASES};
 
-use super::check::{Journal, PROMISES, Promise};
+use super::check::{JournalIndex, PROMISES, Promise, PromiseOutcome, RaceResult};
 use super::race;
-use super::record::{Gap, Injected, Record, Red};
-use super::schedule::Expected;
+use super::record::{EndedFault, Gap, RecordedRed, RunRecord, SeenLeader};
+use super::schedule::ExpectedLandings;
 
 /// The state of a promise that was kept, and the verdict of a complete run that has broken no promise.
 pub(super) const HELD: &str = "held";
@@ -21,8 +18,8 @@ pub(super) const BROKEN: &str = "broken";
 /// The maximum number of findings that the report lists for one promise. One cause often has hundreds of effects.
 const FINDINGS_MAX: usize = 10;
 
-pub(super) fn report(record: &Record) -> ChaosReport {
-    let journal = Journal::at_the_end(record);
+pub(super) fn report(record: &RunRecord) -> ChaosReport {
+    let journal = JournalIndex::at_the_end(record);
     let promises: Vec<ChaosPromise> = PROMISES.iter().map(|it| promise(it, record, &journal)).collect();
     let is_complete = !record.is_interrupted && !record.journals.is_empty() && record.landed().next().is_some();
     let verdict = match (promises.iter().any(|it| it.state == BROKEN), is_complete) {
@@ -30,16 +27,16 @@ pub(super) fn report(record: &Record) -> ChaosReport {
         (false, true) => HELD,
         (false, false) => "incomplete",
     };
-    let leaders = record.leaders.iter().map(|(term, (at, node))| ChaosLeader {
+    let leaders = record.leaders.iter().map(|(term, SeenLeader { at, node })| ChaosLeader {
         at_ms: Decimal(*at),
         node: node.clone(),
         term: Decimal(*term),
     });
-    let landings = record.attempts.iter().map(|it| ChaosLanding {
-        at_ms: Decimal(it.ended),
-        took_ms: Decimal(it.ended - it.begun),
-        branch: it.branch.clone(),
-        failure: it.told.clone().err(),
+    let landings = record.attempts.iter().map(|attempt| ChaosLanding {
+        at_ms: Decimal(attempt.ended),
+        took_ms: Decimal(attempt.ended - attempt.begun),
+        branch: attempt.branch.clone(),
+        failure: attempt.answer.clone().err(),
     });
     // The record stores each start of an effector's program as a move of its resource.
     let starts = |prefix| {
@@ -69,16 +66,25 @@ pub(super) fn report(record: &Record) -> ChaosReport {
     }
 }
 
-/// Returns the last RED, and the fault during which it was raised, if any. The run prints these after each round.
-pub(super) fn latest(record: &Record) -> (Option<ChaosRed>, Option<ChaosFault>) {
+/// What the run prints after each round.
+pub(super) struct LatestRound {
+    pub(super) red: Option<ChaosRed>,
+    /// The fault during which that RED was raised.
+    pub(super) fault: Option<ChaosFault>,
+}
+
+pub(super) fn latest(record: &RunRecord) -> LatestRound {
     let last = record.reds.last();
-    let during = record.faults.last().filter(|fault| last.is_some_and(|it| it.ordered <= fault.left));
-    (last.map(|it| red(it, record, &Journal::default())), during.map(|it| fault(it, record)))
+    let during = record.faults.last().filter(|fault| last.is_some_and(|it| it.ordered <= fault.wait_ended));
+    LatestRound {
+        red: last.map(|last| red(last, record, &JournalIndex::default())),
+        fault: during.map(|it| fault(it, record)),
+    }
 }
 
 /// The gap with the fewest latches so far.
-pub(super) fn least_hit_gap(record: &Record) -> Gap {
-    let journal = Journal::so_far(record);
+pub(super) fn least_hit_gap(record: &RunRecord) -> Gap {
+    let journal = JournalIndex::so_far(record);
     // In a tie, the first gap in this list wins. The narrowest gaps come first, because the REDs of the rounds with
     // faults hit the wider gaps anyway.
     let gaps = [Gap::Commit, Gap::Prepare, Gap::Move, Gap::Claim, Gap::Authorize];
@@ -86,9 +92,9 @@ pub(super) fn least_hit_gap(record: &Record) -> Gap {
     least.unwrap_or(Gap::Commit)
 }
 
-fn promise(promise: &Promise, record: &Record, journal: &Journal) -> ChaosPromise {
-    let (checked, mut findings) = (promise.check)(record, journal);
-    let state = match (findings.is_empty(), checked) {
+fn promise(promise: &Promise, record: &RunRecord, journal: &JournalIndex) -> ChaosPromise {
+    let PromiseOutcome { examined, violations: mut findings } = (promise.check)(record, journal);
+    let state = match (findings.is_empty(), examined) {
         (false, _) => BROKEN,
         (true, 0) => "not_tested",
         (true, _) => HELD,
@@ -101,23 +107,23 @@ fn promise(promise: &Promise, record: &Record, journal: &Journal) -> ChaosPromis
         name: promise.name.to_owned(),
         statement: promise.statement.to_owned(),
         state: state.to_owned(),
-        checked: count(checked),
+        checked: count(examined),
         findings,
     }
 }
 
-/// Counts the REDs that have hit this gap, and who has won the races that were aimed at it. The RED wins if it was
-/// latched in this gap or an earlier one, and the action had no effect.
-fn gap(gap: Gap, record: &Record, journal: &Journal) -> ChaosGap {
+/// Counts the REDs that were latched in this gap, and who has won the races aimed at it. The RED wins if it
+/// was latched in this gap or an earlier one, and the action had no effect.
+fn gap(gap: Gap, record: &RunRecord, journal: &JournalIndex) -> ChaosGap {
     let mut red_won = 0;
     let mut landing_won = 0;
     let mut hits = 0;
     for red in &record.reds {
-        let Some((hit_gap, has_moved)) = race_of(red, record, journal) else {
+        let Some(RaceResult { hit_gap, has_moved }) = race_of(red, record, journal) else {
             continue;
         };
         hits += u64::from(hit_gap == Some(gap));
-        if red.aim.is_some_and(|(_, aimed)| aimed == gap) {
+        if red.aim.is_some_and(|aim| aim.gap == gap) {
             if !has_moved && hit_gap.is_some_and(|hit_gap| hit_gap <= gap) {
                 red_won += 1;
             } else {
@@ -133,29 +139,24 @@ fn gap(gap: Gap, record: &Record, journal: &Journal) -> ChaosGap {
     }
 }
 
-/// Returns the gap that a RED has hit, and whether the raced action has moved its ref. Returns `None` if there was no
-/// race. `Journal::race` has the details.
-fn race_of(red: &Red, record: &Record, journal: &Journal) -> Option<(Option<Gap>, bool)> {
-    let (intent, _) = red.aim?;
-    let (position, _) = latch_of(red, record)?;
-    journal.race(record, intent, position)
+/// `None` if there was no race.
+fn race_of(red: &RecordedRed, record: &RunRecord, journal: &JournalIndex) -> Option<RaceResult> {
+    journal.race(record, red.aim?.intent, latch_position(red, record)?)
 }
 
-/// Position and time of a RED's latch.
-fn latch_of(red: &Red, record: &Record) -> Option<(u64, u64)> {
-    let mut leaves = record.leaves.iter();
-    let latch = leaves.find(|(_, (_, event))| race::latches(event, red.number));
-    latch.map(|(position, (at, _))| (*position, *at))
+fn latch_position(red: &RecordedRed, record: &RunRecord) -> Option<u64> {
+    let latch = record.leaves.iter().find(|(_, leaf)| race::latches(&leaf.event, red.number));
+    latch.map(|(position, _)| *position)
 }
 
-fn red(red: &Red, record: &Record, journal: &Journal) -> ChaosRed {
-    let hit_gap = race_of(red, record, journal).and_then(|(gap, _)| gap);
+fn red(red: &RecordedRed, record: &RunRecord, journal: &JournalIndex) -> ChaosRed {
+    let hit_gap = race_of(red, record, journal).and_then(|it| it.hit_gap);
     let [hold_ms, latch_ms] = times(red, record);
     ChaosRed {
         at_ms: Decimal(red.ordered),
         scope: red.scope.to_string(),
         against: red.against.map(|it| it.to_string()),
-        aimed_before: red.aim.map(|(_, gap)| gap.word().to_owned()),
+        aimed_before: red.aim.map(|aim| aim.gap.word().to_owned()),
         latched_before: hit_gap.map(|it| it.word().to_owned()),
         hold_ms,
         latch_ms,
@@ -163,19 +164,19 @@ fn red(red: &Red, record: &Record, journal: &Journal) -> ChaosRed {
 }
 
 /// The times from the order of a RED to its HOLD and to its latch.
-fn times(red: &Red, record: &Record) -> [Option<Decimal>; 2] {
-    let latched = latch_of(red, record).map(|(_, at)| at);
+fn times(red: &RecordedRed, record: &RunRecord) -> [Option<Decimal>; 2] {
+    let latched = latch_position(red, record).map(|position| record.leaves[&position].at);
     [red.held, latched].map(|at| Some(Decimal(at?.saturating_sub(red.ordered))))
 }
 
-fn fault(fault: &Injected, record: &Record) -> ChaosFault {
+fn fault(fault: &EndedFault, record: &RunRecord) -> ChaosFault {
     let red = record.reds.iter().find(|it| it.ordered >= fault.begun);
     let [hold_ms, latch_ms] = red.map(|it| times(it, record)).unwrap_or_default();
     let expected = fault.fault.expected();
-    let next = record.landing_after(fault.ended).filter(|_| expected != Expected::Stops);
+    let next = record.landing_after(fault.ended).filter(|_| expected != ExpectedLandings::Stops);
     // The first leader was elected before any fault.
     let leaders = record.leaders.values().skip(1);
-    let elections = leaders.filter(|(at, _)| (fault.begun..=fault.left).contains(at));
+    let elections = leaders.filter(|leader| (fault.begun..=fault.wait_ended).contains(&leader.at));
     ChaosFault {
         kind: fault.fault.kind.word(),
         description: fault.description.clone(),

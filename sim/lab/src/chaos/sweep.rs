@@ -4,8 +4,8 @@
 //!   each job once, undisturbed ─▶ its calls and files ─▶ cases ─▶ job + trouble ─▶ answers, plain git ─▶ faults
 //! ```
 //!
-//! A *job* is a piece of ordinary work, such as a landing. A *trouble* is one way in which a machine fails. A *case* is
-//! a job with a trouble. The cases come from what the build under test does, so no list here names its calls or files.
+//! Each case runs one ordinary job, such as a landing, with one trouble of the machine. The cases come from what the
+//! build under test does, so no list here names its calls or files.
 //!
 //! Each case checks these promises:
 //!
@@ -31,30 +31,29 @@ use redlatch_terminal::output;
 use redlatch_types::Digest;
 
 use super::office::gitea::{Gitea, GiteaOptions};
-use super::office::{Office, POLL_INTERVAL};
+use super::office::{POLL_INTERVAL, TeamWorkspace};
 use super::{summary, system};
-use cases::{Case, Job, Trouble};
+use cases::{MachineTrouble, SweepCase, SweepJob};
 use disks::Disks;
 use git_calls::GitCalls;
-use jobs::Jobs;
+use jobs::JobDriver;
 
 /// A lasting trouble stays at least this long, so that retries can run out.
 const LASTS_MIN: Duration = Duration::from_secs(15);
 /// How long a trouble may hold up a job before `status` must name it, and how long `status` may name it afterwards.
-const STATUS_PATIENCE: Duration = Duration::from_secs(150);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(150);
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Which cases to play.
-pub(super) struct Choice<'a> {
+pub(super) struct CaseSelection<'a> {
     pub(super) seed: Option<u64>,
     /// `None` for all.
     pub(super) cases: Option<usize>,
     /// If there are any, a case's name must contain one.
-    pub(super) words: &'a [String],
+    pub(super) name_parts: &'a [String],
 }
 
 struct Sweep {
-    office: Office,
+    workspace: TeamWorkspace,
     git_calls: GitCalls,
     disks: Disks,
     /// The number of jobs so far, which names the file of the next change.
@@ -64,13 +63,13 @@ struct Sweep {
 
 /// Plays the sweep. It must run in a mount namespace of its own.
 pub(super) async fn play(
-    choice: &Choice<'_>,
+    selection: &CaseSelection<'_>,
     tool: Option<PathBuf>,
     gitea: &GiteaOptions,
 ) -> Result<ChaosSweep, Failure> {
-    let seed = choice.seed.unwrap_or_else(world::now_unix_ms);
+    let seed = selection.seed.unwrap_or_else(world::now_unix_ms);
     let tool = tool.map_or_else(|| system::sibling("redlatch"), Ok)?;
-    let office = Office::open(tool, Gitea::of(gitea)?).await?;
+    let workspace = TeamWorkspace::open(tool, Gitea::of(gitea)?).await?;
     let answer = ChaosSweep {
         verdict: summary::HELD.to_owned(),
         seed: seed.into(),
@@ -80,14 +79,15 @@ pub(super) async fn play(
         faults: Vec::new(),
         folder: None,
     };
-    let mut sweep = Sweep { git_calls: GitCalls::of(&office), disks: Disks::of(&office), office, number: 0, answer };
+    let mut sweep =
+        Sweep { git_calls: GitCalls::of(&workspace), disks: Disks::of(&workspace), workspace, number: 0, answer };
     let ended = tokio::select! {
         biased;
         () = dev::stopped() => Err(system::failed("the sweep was interrupted")),
-        ended = Box::pin(sweep.run(choice, seed)) => ended,
+        ended = Box::pin(sweep.run(selection, seed)) => ended,
     };
-    let Sweep { mut office, disks, mut answer, .. } = sweep;
-    office.stop().await;
+    let Sweep { mut workspace, disks, mut answer, .. } = sweep;
+    workspace.stop().await;
     disks.unmount().await?;
     match ended {
         Ok(()) => {}
@@ -96,7 +96,7 @@ pub(super) async fn play(
     }
     if !answer.faults.is_empty() {
         "broken".clone_into(&mut answer.verdict);
-        answer.folder = Some(office.keep().display().to_string());
+        answer.folder = Some(workspace.keep().display().to_string());
     }
     Ok(answer)
 }
@@ -114,24 +114,26 @@ pub(super) fn text(sweep: &ChaosSweep) -> String {
 }
 
 impl Sweep {
-    async fn run(&mut self, choice: &Choice<'_>, seed: u64) -> Result<(), Failure> {
+    async fn run(&mut self, selection: &CaseSelection<'_>, seed: u64) -> Result<(), Failure> {
         // With one try, a job notices each try that a trouble uses up.
-        self.office.decide("check test --tries 1").await?;
-        self.office.stop().await;
-        if !self.office.has_forge() {
+        self.workspace.decide("check test --tries 1").await?;
+        self.workspace.stop().await;
+        if !self.workspace.has_forge() {
             // Git makes the file `packed-refs` sooner or later, and its lock needs a case.
-            self.office.git(jobs::GATED, "pack-refs").await?;
+            self.workspace.git(jobs::GATED_REPOSITORY, "pack-refs").await?;
         }
-        self.git_calls.install(&mut self.office)?;
+        self.git_calls.install(&mut self.workspace)?;
         self.disks.mount().await?;
-        self.office.start().await?;
+        self.workspace.start().await?;
 
-        let mut cases = self.learn().await?;
+        let mut cases = self.discover_cases().await?;
         self.answer.known = (cases.len() as u64).into();
-        cases.retain(|case| choice.words.is_empty() || choice.words.iter().any(|it| case.to_string().contains(it)));
+        cases.retain(|case| {
+            selection.name_parts.is_empty() || selection.name_parts.iter().any(|it| case.to_string().contains(it))
+        });
         // A case keeps its rank if timing adds or removes another case.
-        cases.sort_by_cached_key(|it| Digest::of(format!("{seed} {it}").as_bytes()));
-        cases.truncate(choice.cases.unwrap_or(usize::MAX));
+        cases.sort_by_cached_key(|case| Digest::of(format!("{seed} {case}").as_bytes()));
+        cases.truncate(selection.cases.unwrap_or(usize::MAX));
         for (position, case) in cases.iter().enumerate() {
             output::note(&format!("case {} of {}: {case}", position + 1, cases.len()));
             self.answer.cases.0 += 1;
@@ -145,39 +147,39 @@ impl Sweep {
     }
 
     /// Does each job without a trouble, and derives the cases from what the programs have done.
-    async fn learn(&mut self) -> Result<Vec<Case>, Failure> {
+    async fn discover_cases(&mut self) -> Result<Vec<SweepCase>, Failure> {
         let mut cases = Vec::new();
-        for job in [Job::Approval, Job::Landing, Job::Rollback] {
+        for job in [SweepJob::Approval, SweepJob::Landing, SweepJob::Rollback] {
             self.number += 1;
-            let jobs = Jobs { office: &self.office, number: self.number };
+            let jobs = JobDriver { workspace: &self.workspace, number: self.number };
             let prepared = jobs.prepare(job).await?;
             self.git_calls.forget()?;
             jobs.work(&prepared).await?;
             jobs.check(&prepared).await?;
             cases::add_git_calls(&mut cases, job, &self.git_calls.counts()?);
         }
-        for job in [Job::Backup, Job::Restore] {
-            let wrapper = system_calls::recording(&self.office);
+        for job in [SweepJob::Backup, SweepJob::Restore] {
+            let wrapper = system_calls::recording(&self.workspace);
             self.save_or_restore(job, &wrapper).await?;
-            cases::add_system_calls(&mut cases, job, &system_calls::counts(&self.office)?);
+            cases::add_system_calls(&mut cases, job, &system_calls::counts(&self.workspace)?);
         }
         // A restore has restarted the services, so let them make their files again.
-        self.with_trouble(Job::Landing, None).await?;
-        cases::add_files(&mut cases, &self.disks.kinds_of_files()?, self.office.has_forge());
+        self.with_trouble(SweepJob::Landing, None).await?;
+        cases::add_files(&mut cases, &self.disks.kinds_of_files()?, self.workspace.has_forge());
         Ok(cases)
     }
 
-    async fn play_case(&mut self, Case { job, trouble }: &Case) -> Result<(), Failure> {
+    async fn play_case(&mut self, SweepCase { job, trouble }: &SweepCase) -> Result<(), Failure> {
         match trouble {
-            Trouble::SystemCall(call) => {
-                self.save_or_restore(*job, &system_calls::failing(&self.office, call)).await?;
-                self.answer.missed.0 += u64::from(!system_calls::has_failed(&self.office)?);
+            MachineTrouble::SystemCall(call) => {
+                self.save_or_restore(*job, &system_calls::failing(&self.workspace, call)).await?;
+                self.answer.missed.0 += u64::from(!system_calls::has_failed(&self.workspace)?);
             }
             // A power loss empties files, so the services restart. No person repairs the file.
-            Trouble::Emptied(kind) => {
-                self.office.stop().await;
+            MachineTrouble::Emptied(kind) => {
+                self.workspace.stop().await;
                 self.disks.empty(kind)?;
-                self.office.start().await?;
+                self.workspace.start().await?;
                 self.with_trouble(*job, None).await?;
             }
             _ => self.with_trouble(*job, Some(trouble)).await?,
@@ -185,17 +187,17 @@ impl Sweep {
         self.until_green().await
     }
 
-    async fn with_trouble(&mut self, job: Job, trouble: Option<&Trouble>) -> Result<(), Failure> {
+    async fn with_trouble(&mut self, job: SweepJob, trouble: Option<&MachineTrouble>) -> Result<(), Failure> {
         self.number += 1;
-        let jobs = Jobs { office: &self.office, number: self.number };
+        let jobs = JobDriver { workspace: &self.workspace, number: self.number };
         let prepared = jobs.prepare(job).await?;
         match trouble {
-            Some(Trouble::GitCall(call)) => self.git_calls.arm(call)?,
-            Some(Trouble::FullDisk(party)) => self.disks.fill(*party).await?,
-            Some(Trouble::Lock(kind)) => self.disks.lock(kind)?,
+            Some(MachineTrouble::GitCall(call)) => self.git_calls.arm(call)?,
+            Some(MachineTrouble::FullDisk(party)) => self.disks.fill(*party).await?,
+            Some(MachineTrouble::Lock(kind)) => self.disks.lock(kind)?,
             _ => {}
         }
-        let is_lasting = trouble.is_some_and(Trouble::is_lasting);
+        let is_lasting = trouble.is_some_and(MachineTrouble::is_lasting);
         let worked = tokio::select! {
             biased;
             worked = jobs.work(&prepared) => worked,
@@ -208,18 +210,18 @@ impl Sweep {
         worked?;
         jobs.check(&prepared).await?;
         self.heal().await?;
-        if matches!(trouble, Some(Trouble::GitCall(_))) && !self.git_calls.has_failed()? {
+        if matches!(trouble, Some(MachineTrouble::GitCall(_))) && !self.git_calls.has_failed()? {
             self.answer.missed.0 += 1;
         }
         Ok(())
     }
 
-    async fn save_or_restore(&mut self, job: Job, wrapper: &[std::ffi::OsString]) -> Result<(), Failure> {
-        if job == Job::Backup {
-            return jobs::back_up(&self.office, wrapper).await;
+    async fn save_or_restore(&mut self, job: SweepJob, wrapper: &[std::ffi::OsString]) -> Result<(), Failure> {
+        if job == SweepJob::Backup {
+            return jobs::back_up(&self.workspace, wrapper).await;
         }
-        jobs::restore(&mut self.office, wrapper).await?;
-        self.with_trouble(Job::Landing, None).await
+        jobs::restore(&mut self.workspace, wrapper).await?;
+        self.with_trouble(SweepJob::Landing, None).await
     }
 
     async fn heal(&self) -> Result<(), Failure> {
@@ -231,8 +233,8 @@ impl Sweep {
     async fn heal_when_named(&self) -> Result<(), Failure> {
         let begun = Monotonic::now();
         world::sleep(LASTS_MIN).await;
-        while jobs::problems(&self.office).await?.is_empty() {
-            if begun.elapsed() > STATUS_PATIENCE {
+        while jobs::problems(&self.workspace).await?.is_empty() {
+            if begun.elapsed() > STATUS_TIMEOUT {
                 return Err(system::failed("the job is held up, but status is green"));
             }
             world::sleep(STATUS_INTERVAL).await;
@@ -243,11 +245,11 @@ impl Sweep {
     async fn until_green(&self) -> Result<(), Failure> {
         let begun = Monotonic::now();
         loop {
-            let problems = jobs::problems(&self.office).await?;
+            let problems = jobs::problems(&self.workspace).await?;
             if problems.is_empty() {
                 return Ok(());
             }
-            if begun.elapsed() > STATUS_PATIENCE {
+            if begun.elapsed() > STATUS_TIMEOUT {
                 return Err(system::failed(format!("status does not become green: {}", problems.join("; "))));
             }
             world::sleep(POLL_INTERVAL * 5).await;
@@ -257,9 +259,9 @@ impl Sweep {
     /// Removes what a broken case has left, so that the next case shows only its own faults.
     async fn clean_up(&mut self) -> Result<(), Failure> {
         self.heal().await?;
-        self.office.stop().await;
+        self.workspace.stop().await;
         self.disks.refill()?;
-        self.office.start().await?;
-        jobs::withdraw_all(&self.office).await
+        self.workspace.start().await?;
+        jobs::withdraw_all(&self.workspace).await
     }
 }

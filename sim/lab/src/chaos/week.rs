@@ -2,16 +2,15 @@
 //!
 //! ```text
 //!   seed ─▶ agents: commit, stack, pull, land ──┐
-//!           persons: approve, remove, undo ─────┼─▶ office ─▶ answers, plain git ─▶ judge
+//!           persons: approve, remove, undo ─────┼─▶ workspace ─▶ answers, plain git ─▶ judge
 //!           a restart of all services ──────────┘
 //! ```
 //!
-//! A week is a series of *steps*. Each step makes one random *move* of an agent or a person. The *office* holds the
-//! organism and the work trees, and runs the commands. The *judge* checks that the branch has the right content.
+//! In each step, an agent or a person takes one random action. The judge checks that the branch has the right content.
 //!
-//! Each *change* is one file, whose name begins with the change's number. So the judge can tell from the file names
-//! which changes have landed, and needs none of redlatch's code. The seed fixes the random choices, but not the timing
-//! of the landings that run meanwhile.
+//! Each change is one file, whose name begins with the step's number. So the judge can tell from the file names which
+//! changes have landed, and needs none of redlatch's code. The seed fixes the random choices, but not the timing of the
+//! landings that run meanwhile.
 
 mod agents;
 mod judge;
@@ -28,13 +27,13 @@ use redlatch_client::answer::ChaosWeek;
 use redlatch_terminal::output;
 
 use super::office::gitea::{Gitea, GiteaOptions};
-use super::office::{AGENTS, Office};
+use super::office::{AGENTS, TeamWorkspace};
 use super::{summary, system};
-use judge::Judge;
+use judge::WeekJudge;
 
 /// What can happen in one step.
 #[derive(Clone, Copy, Debug)]
-enum Move {
+enum WeekAction {
     Add,
     Delete,
     Rename,
@@ -53,50 +52,48 @@ enum Move {
     Restart,
 }
 
-/// Each move, and how often it comes in a hundred steps.
-const MOVES: [(Move, usize); 16] = [
-    (Move::Add, 27),
-    (Move::Delete, 10),
-    (Move::Rename, 4),
-    (Move::Amend, 3),
-    (Move::AmendLanded, 2),
-    (Move::Revert, 3),
-    (Move::LandUnfinished, 1),
-    (Move::PickRefused, 3),
-    (Move::TakeOver, 5),
-    (Move::Pull, 11),
-    (Move::StartAnew, 10),
-    (Move::Approve, 9),
-    (Move::Decline, 2),
-    (Move::Remove, 6),
-    (Move::RollBack, 3),
-    (Move::Restart, 1),
+/// Each action, and how often it comes in a hundred steps.
+const ACTIONS: [(WeekAction, usize); 16] = [
+    (WeekAction::Add, 27),
+    (WeekAction::Delete, 10),
+    (WeekAction::Rename, 4),
+    (WeekAction::Amend, 3),
+    (WeekAction::AmendLanded, 2),
+    (WeekAction::Revert, 3),
+    (WeekAction::LandUnfinished, 1),
+    (WeekAction::PickRefused, 3),
+    (WeekAction::TakeOver, 5),
+    (WeekAction::Pull, 11),
+    (WeekAction::StartAnew, 10),
+    (WeekAction::Approve, 9),
+    (WeekAction::Decline, 2),
+    (WeekAction::Remove, 6),
+    (WeekAction::RollBack, 3),
+    (WeekAction::Restart, 1),
 ];
 
-/// Why a week ends early.
-enum Halt {
+enum EarlyEnd {
     /// The product has broken a promise, and the judge cannot follow it further.
-    Fault(String),
+    BrokenPromise(String),
     /// The run itself cannot go on.
     Failure(Failure),
 }
 
-impl From<Failure> for Halt {
-    fn from(failure: Failure) -> Halt {
-        Halt::Failure(failure)
+impl From<Failure> for EarlyEnd {
+    fn from(failure: Failure) -> EarlyEnd {
+        EarlyEnd::Failure(failure)
     }
 }
 
 /// One run.
 struct Week {
-    office: Office,
-    judge: Judge,
+    workspace: TeamWorkspace,
+    judge: WeekJudge,
     rng: ChaCha20Rng,
     step: u64,
 }
 
-/// Plays the week. A *fault* here is a promise that redlatch has broken. If there is a fault, the temporary folder of
-/// the run is kept for inspection.
+/// Plays the week. If redlatch breaks a promise, the temporary folder of the run is kept for inspection.
 pub(super) async fn play(
     steps: u64,
     seed: Option<u64>,
@@ -105,21 +102,21 @@ pub(super) async fn play(
 ) -> Result<ChaosWeek, Failure> {
     let seed = seed.unwrap_or_else(world::now_unix_ms);
     let tool = tool.map_or_else(|| system::sibling("redlatch"), Ok)?;
-    let office = Office::open(tool, Gitea::of(options)?).await?;
-    let judge = Judge::new(office.head().await?, office.files("main").await?);
-    let mut week = Week { office, judge, rng: ChaCha20Rng::seed_from_u64(seed), step: 0 };
+    let workspace = TeamWorkspace::open(tool, Gitea::of(options)?).await?;
+    let judge = WeekJudge::new(workspace.tip().await?, workspace.files("main").await?);
+    let mut week = Week { workspace, judge, rng: ChaCha20Rng::seed_from_u64(seed), step: 0 };
     let ended = tokio::select! {
         biased;
-        () = dev::stopped() => Err(Halt::Failure(system::failed("the week was interrupted"))),
+        () = dev::stopped() => Err(EarlyEnd::Failure(system::failed("the week was interrupted"))),
         ended = week.run(steps) => ended,
     };
-    week.office.stop().await;
-    let mut faults = week.judge.faults;
+    week.workspace.stop().await;
+    let mut faults = week.judge.broken_promises;
     match ended {
         Ok(()) => {}
-        Err(Halt::Fault(fault)) => faults.push(fault),
-        Err(Halt::Failure(failure)) if faults.is_empty() => return Err(failure),
-        Err(Halt::Failure(failure)) => faults.push(format!("the week has ended early: {}", failure.text)),
+        Err(EarlyEnd::BrokenPromise(fault)) => faults.push(fault),
+        Err(EarlyEnd::Failure(failure)) if faults.is_empty() => return Err(failure),
+        Err(EarlyEnd::Failure(failure)) => faults.push(format!("the week has ended early: {}", failure.text)),
     }
     let is_broken = !faults.is_empty();
     Ok(ChaosWeek {
@@ -130,7 +127,7 @@ pub(super) async fn play(
         approvals: week.judge.totals.approvals.into(),
         refusals: week.judge.totals.refusals.into(),
         faults,
-        folder: is_broken.then(|| week.office.keep().display().to_string()),
+        folder: is_broken.then(|| week.workspace.keep().display().to_string()),
     })
 }
 
@@ -149,19 +146,19 @@ pub(super) fn text(week: &ChaosWeek) -> String {
 }
 
 impl Week {
-    async fn run(&mut self, steps: u64) -> Result<(), Halt> {
-        let moves = Vec::from_iter(MOVES.iter().flat_map(|(it, weight)| std::iter::repeat_n(*it, *weight)));
+    async fn run(&mut self, steps: u64) -> Result<(), EarlyEnd> {
+        let actions = Vec::from_iter(ACTIONS.iter().flat_map(|(action, weight)| std::iter::repeat_n(*action, *weight)));
         while self.step < steps {
             self.step += 1;
             // Give each step its own stream of random numbers. Timing can change how many numbers a step uses, and that
             // must not change the choices of later steps.
             self.rng.set_stream(self.step);
             self.rng.set_word_pos(0);
-            let agent = AGENTS[self.below(AGENTS.len())];
-            let next = moves[self.below(moves.len())];
-            let earlier_faults = self.judge.faults.len();
-            self.make(next, agent).await?;
-            for fault in &self.judge.faults[earlier_faults..] {
+            let agent = AGENTS[self.random_below(AGENTS.len())];
+            let next = actions[self.random_below(actions.len())];
+            let earlier_faults = self.judge.broken_promises.len();
+            self.perform(next, agent).await?;
+            for fault in &self.judge.broken_promises[earlier_faults..] {
                 self.note(&format!("FAULT: {fault}"));
             }
         }
@@ -171,41 +168,41 @@ impl Week {
         Ok(())
     }
 
-    async fn make(&mut self, next: Move, agent: &'static str) -> Result<(), Halt> {
+    async fn perform(&mut self, next: WeekAction, agent: &'static str) -> Result<(), EarlyEnd> {
         match next {
-            Move::Add => self.add(agent).await,
-            Move::Delete => self.delete(agent).await,
-            Move::Rename => self.rename(agent).await,
-            Move::Amend => self.amend(agent).await,
-            Move::AmendLanded => self.amend_landed(agent).await,
-            Move::Revert => self.revert(agent).await,
-            Move::LandUnfinished => self.land_unfinished(agent).await,
-            Move::PickRefused => self.pick_refused(agent).await,
-            Move::TakeOver => self.take_over(agent).await,
-            Move::Pull => self.pull(agent).await,
-            Move::StartAnew => self.start_anew(agent).await,
-            Move::Approve => self.approve().await.map(drop),
-            Move::Decline => self.decline().await,
-            Move::Remove => self.remove().await,
-            Move::RollBack => self.roll_back().await,
-            Move::Restart => self.restart().await,
+            WeekAction::Add => self.add(agent).await,
+            WeekAction::Delete => self.delete(agent).await,
+            WeekAction::Rename => self.rename(agent).await,
+            WeekAction::Amend => self.amend(agent).await,
+            WeekAction::AmendLanded => self.amend_landed(agent).await,
+            WeekAction::Revert => self.revert(agent).await,
+            WeekAction::LandUnfinished => self.land_unfinished(agent).await,
+            WeekAction::PickRefused => self.pick_refused(agent).await,
+            WeekAction::TakeOver => self.take_over(agent).await,
+            WeekAction::Pull => self.pull(agent).await,
+            WeekAction::StartAnew => self.start_anew(agent).await,
+            WeekAction::Approve => self.approve().await.map(drop),
+            WeekAction::Decline => self.decline().await,
+            WeekAction::Remove => self.remove().await,
+            WeekAction::RollBack => self.roll_back().await,
+            WeekAction::Restart => self.restart().await,
         }
     }
 
-    async fn restart(&mut self) -> Result<(), Halt> {
+    async fn restart(&mut self) -> Result<(), EarlyEnd> {
         self.note("all services restart");
-        self.office.stop().await;
-        Ok(self.office.start().await?)
+        self.workspace.stop().await;
+        Ok(self.workspace.start().await?)
     }
 
     /// Returns a random number below `limit`.
-    fn below(&mut self, limit: usize) -> usize {
+    fn random_below(&mut self, limit: usize) -> usize {
         self.rng.next_u32() as usize % limit
     }
 
     /// Returns a random element, or `None` if `all` is empty.
     fn one_of<T: Clone>(&mut self, all: &[T]) -> Option<T> {
-        let position = self.below(all.len().max(1));
+        let position = self.random_below(all.len().max(1));
         all.get(position).cloned()
     }
 

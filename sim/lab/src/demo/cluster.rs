@@ -18,10 +18,10 @@ use redlatch_types::event::Event;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::journal;
+use super::journal::{DemoJournal, EventAt};
 use super::repository::text;
-use super::timeline::{expect, print_detail, print_leaf, short, typed};
-use super::tool::{RunningCommand, Tool};
+use super::timeline::{expect, print_command, print_detail, print_leaf, short};
+use super::tool::{DemoTool, RunningCommand};
 
 /// Largest file that a verifier with the stricter rule accepts, in bytes.
 pub(super) const STRICT_BYTES: u64 = 100;
@@ -40,10 +40,15 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct DemoCluster {
     folder: PathBuf,
     organism: PathBuf,
-    pub(super) tool: Tool,
+    pub(super) tool: DemoTool,
     processes: Processes,
     client: Option<Client>,
     group_key: Option<PublicKey>,
+}
+
+pub(super) struct LeaderInTerm {
+    pub(super) name: String,
+    pub(super) term: u64,
 }
 
 impl DemoCluster {
@@ -57,7 +62,7 @@ impl DemoCluster {
         let organism = folder.join("organism");
         Ok(DemoCluster {
             folder: folder.to_owned(),
-            tool: Tool::new(folder)?,
+            tool: DemoTool::new(folder)?,
             processes: Processes::new(&organism),
             organism,
             client: None,
@@ -96,9 +101,9 @@ impl DemoCluster {
     /// Creates the organism for a work tree, as `redlatch dev` does with these options.
     pub(super) fn create(&self, work: &Path, options: &[&str]) -> Result<(), Failure> {
         let words = [&["dev", self.dir(), "--repo", text(work)?][..], options].concat();
-        typed(&format!("{} &", self.tool.typed(&words)))?;
+        print_command(&format!("{} &", self.tool.command_line(&words)))?;
         let matches = DevArguments::augment_args(clap::Command::new("dev")).try_get_matches_from(words);
-        let arguments = matches.and_then(|it| DevArguments::from_arg_matches(&it));
+        let arguments = matches.and_then(|matches| DevArguments::from_arg_matches(&matches));
         arguments.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?.create()
     }
 
@@ -135,7 +140,7 @@ impl DemoCluster {
         Ok(())
     }
 
-    /// Starts the git gate's service, which carries the landing queue.
+    /// Starts the git gate's service, which serves the landing queue.
     pub(super) async fn start_queue(&mut self) -> Result<(), Failure> {
         self.processes.start_gates(&Common::of_folder(&self.organism), READY_TIMEOUT).await?;
         let gate = self.processes.get("gate");
@@ -145,13 +150,13 @@ impl DemoCluster {
     /// Prints a command of the tool, and starts it on this organism.
     pub(super) fn type_command(&self, command: &[&str]) -> Result<RunningCommand, Failure> {
         let arguments = [&["--dir", self.dir()][..], command].concat();
-        typed(&self.tool.typed(&arguments))?;
+        print_command(&self.tool.command_line(&arguments))?;
         self.tool.start(&arguments)
     }
 
     /// Prints and runs a command that must succeed, and parses its JSON answer.
     pub(super) async fn ask<T: DeserializeOwned>(&self, command: &[&str]) -> Result<T, Failure> {
-        typed(&self.tool.typed(&[&["--dir", self.dir()][..], command].concat()))?;
+        print_command(&self.tool.command_line(&[&["--dir", self.dir()][..], command].concat()))?;
         let expected_code = 0;
         self.run_for_json(command, expected_code).await
     }
@@ -162,8 +167,8 @@ impl DemoCluster {
     /// [`Failure`] if the exit code is not `code`, or if the answer cannot be parsed as `T`.
     pub(super) async fn run_for_json<T: DeserializeOwned>(&self, command: &[&str], code: i32) -> Result<T, Failure> {
         let arguments = [&["--dir", self.dir(), "-o", "json"][..], command].concat();
-        let ran = self.tool.run(&arguments).await?.expect_exit_code(code)?;
-        serde_json::from_str(&ran.out).map_err(|error| {
+        let finished = self.tool.run(&arguments).await?.expect_exit_code(code)?;
+        serde_json::from_str(&finished.out).map_err(|error| {
             let text = format!("expected a JSON answer from {command:?}; saw {error}");
             Failure::new(ExitCode::Error, text)
         })
@@ -171,10 +176,12 @@ impl DemoCluster {
 
     /// Waits until the journal has the key that the four verifiers create together.
     async fn quorum_key(&self) -> Result<PublicKey, Failure> {
-        let mut journal = journal::Journal::new(self.client()?.another_connection()?, 0);
+        let mut journal = DemoJournal::new(self.client()?.another_connection()?, 0);
         let until = Monotonic::now().plus(READY_TIMEOUT);
         while Monotonic::now() < until {
-            if let Some((at, Event::QuorumKeyActivated { epoch, group_key: key, .. })) = journal.next(POLL_INTERVAL).await? {
+            if let Some(EventAt { at, event }) = journal.next(POLL_INTERVAL).await?
+                && let Event::QuorumKeyActivated { epoch, group_key: key, .. } = event
+            {
                 let line = format!("key epoch {epoch}, group key {}", short(key));
                 print_leaf(at, "QUORUM KEY", &line)?;
                 return Ok(key);
@@ -219,17 +226,17 @@ impl DemoCluster {
         Ok(self.client()?.nodes.cluster(name, NODE_TIMEOUT).await.ok())
     }
 
-    /// Waits for a leader. Returns its name and term.
+    /// Waits for a leader.
     ///
     /// # Errors
     /// [`Failure`] if no node becomes leader in time.
-    pub(super) async fn leader(&self) -> Result<(String, u64), Failure> {
+    pub(super) async fn leader(&self) -> Result<LeaderInTerm, Failure> {
         let until = Monotonic::now().plus(READY_TIMEOUT);
         while Monotonic::now() < until {
             for name in self.nodes()? {
                 let status = self.fetch_status(&name).await?;
                 if let Some(status) = status.filter(|it| it.role == "leader") {
-                    return Ok((name, status.term));
+                    return Ok(LeaderInTerm { name, term: status.term });
                 }
             }
             world::sleep(POLL_INTERVAL).await;
@@ -251,7 +258,7 @@ impl DemoCluster {
     /// # Errors
     /// [`Failure`] if no node leads in time, or if the leader's term is not later than `term`.
     pub(super) async fn expect_leader_after(&self, term: u64) -> Result<(), Failure> {
-        let (successor, later) = self.leader().await?;
+        let LeaderInTerm { name: successor, term: later } = self.leader().await?;
         print_detail(&successor, &format!("is the new leader, in term {later}"))?;
         expect(later > term, format!("a term later than {term}"), later)
     }
@@ -259,7 +266,7 @@ impl DemoCluster {
     /// Kills a process without warning.
     pub(super) async fn kill(&mut self, name: &str) -> Result<(), Failure> {
         self.processes.kill(name).await?;
-        typed(&format!("kill -9 {name}"))
+        print_command(&format!("kill -9 {name}"))
     }
 
     /// Starts a killed process again, and waits until it is ready.

@@ -11,8 +11,8 @@ use redlatch_client::audit::RECEIPTS;
 use redlatch_client::git::Git;
 
 use super::cluster::DemoCluster;
-use super::repository::{BRANCH, Repository, text};
-use super::timeline::{expect, held, print_detail, print_scene, typed};
+use super::repository::{BRANCH, DemoRepository, text};
+use super::timeline::{expect, print_command, print_detail, print_passed, print_scene};
 
 /// Exit code of `receipt verify` for an invalid receipt.
 const EXIT_INVALID: i32 = 1;
@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// [`Failure`] if a move of the branch has no proof.
-pub(super) async fn audit(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
+pub(super) async fn audit(cluster: &DemoCluster, repository: &DemoRepository) -> Result<(), Failure> {
     print_scene("an auditor proves the whole branch offline, with a fresh clone and the trust policy")?;
     let clone = cluster.folder().join("audit.git");
     file::create_private_folder(&clone)?;
@@ -37,22 +37,22 @@ pub(super) async fn audit(cluster: &DemoCluster, repository: &Repository) -> Res
     // Fetch the receipts by a pattern, because their ref may not exist yet. Git fails on a missing name, but accepts a
     // pattern that matches nothing.
     let receipts = format!("+{RECEIPTS}*:{RECEIPTS}*");
-    typed(&format!("git -C audit.git fetch demo.git {branch} {receipts}"))?;
-    typed(&cluster.tool.typed(&arguments))?;
+    print_command(&format!("git -C audit.git fetch demo.git {branch} {receipts}"))?;
+    print_command(&cluster.tool.command_line(&arguments))?;
     let until = Monotonic::now().plus(RECEIPTS_TIMEOUT);
     // The git gate stores the receipts of the last landing a little later, so repeat the audit until it passes.
     let report = loop {
         Git::of_directory(&clone).run(&["fetch", "-q", &repository.bare(), &branch, &receipts])?;
-        let ran = cluster.tool.run(&arguments).await?;
-        if ran.code == Some(0) || Monotonic::now() >= until {
-            break ran.expect_exit_code(0)?.out;
+        let finished = cluster.tool.run(&arguments).await?;
+        if finished.code == Some(0) || Monotonic::now() >= until {
+            break finished.expect_exit_code(0)?.out;
         }
         world::sleep(POLL_INTERVAL).await;
     };
     for row in report.lines().take_while(|it| !it.is_empty()) {
         print_detail("audit", row)?;
     }
-    held("each move of the branch was decided")
+    print_passed("each move of the branch was decided")
 }
 
 /// Fetches the receipt of a leaf and verifies it with nothing but the trust policy. Then alters the receipt, and
@@ -68,7 +68,7 @@ pub(super) async fn verify(cluster: &DemoCluster, name: &str, position: u64, eve
     let receipt = cluster.tool.run_to_success(&arguments).await?;
     let path = auditor.join(format!("{name}.tlog-proof"));
     let policy = auditor.join("trust-policy.txt");
-    typed(&format!("{} > auditor/{name}.tlog-proof", cluster.tool.typed(&arguments)))?;
+    print_command(&format!("{} > auditor/{name}.tlog-proof", cluster.tool.command_line(&arguments)))?;
     file::replace_file(&path, receipt.as_bytes(), Access::Public)?;
     let trust = file::read_file(&cluster.organism().join("trust-policy.txt"))?;
     file::replace_file(&policy, &trust, Access::Public)?;
@@ -76,7 +76,7 @@ pub(super) async fn verify(cluster: &DemoCluster, name: &str, position: u64, eve
     let file = text(&path)?;
     let policy = text(&policy)?;
     let arguments = ["receipt", "verify", file, "--policy", policy];
-    typed(&cluster.tool.typed(&arguments))?;
+    print_command(&cluster.tool.command_line(&arguments))?;
     let output = cluster.tool.run_to_success(&arguments).await?;
     for line in output.lines() {
         let (key, value) = line.split_once("  ").unwrap_or((line, ""));

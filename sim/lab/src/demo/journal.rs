@@ -14,13 +14,25 @@ use redlatch_types::event::Event;
 /// How long a node may take to send its whole journal, and each leaf of it.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reads the journal from a position on.
-pub(super) struct Journal(Tail);
+/// An event, and its position in the journal.
+pub(super) struct EventAt {
+    pub(super) at: u64,
+    pub(super) event: Event,
+}
 
-impl Journal {
+#[derive(PartialEq)]
+pub(super) struct DemoLeaf {
+    pub(super) event: Event,
+    bytes: Vec<u8>,
+}
+
+/// Reads the journal from a position on.
+pub(super) struct DemoJournal(Tail);
+
+impl DemoJournal {
     /// Starts at position `next`.
-    pub(super) fn new(nodes: Nodes, next: u64) -> Journal {
-        Journal(Tail::new(&nodes, next))
+    pub(super) fn new(nodes: Nodes, next: u64) -> DemoJournal {
+        DemoJournal(Tail::new(&nodes, next))
     }
 
     /// The next position to read.
@@ -32,9 +44,9 @@ impl Journal {
     ///
     /// # Errors
     /// [`Failure`] if a node answers with an error that a retry cannot fix, or if a leaf is not an event.
-    pub(super) async fn next(&mut self, wait: Duration) -> Result<Option<(u64, Event)>, Failure> {
+    pub(super) async fn next(&mut self, wait: Duration) -> Result<Option<EventAt>, Failure> {
         let leaf = self.0.next(Monotonic::now().plus(wait)).await?;
-        leaf.map(|leaf| Ok((leaf.position, decode(&leaf)?))).transpose()
+        leaf.map(|leaf| Ok(EventAt { at: leaf.position, event: decode(&leaf)? })).transpose()
     }
 }
 
@@ -42,7 +54,7 @@ impl Journal {
 ///
 /// # Errors
 /// [`Failure`] if the stream breaks or a leaf is not an event.
-pub(super) async fn read_all_leaves(nodes: &Nodes) -> Result<Vec<(Event, Vec<u8>)>, Failure> {
+pub(super) async fn read_all_leaves(nodes: &Nodes) -> Result<Vec<DemoLeaf>, Failure> {
     let from = 0;
     let follow = false;
     let mut stream = nodes.journal(from, follow, READ_TIMEOUT).await?;
@@ -50,7 +62,7 @@ pub(super) async fn read_all_leaves(nodes: &Nodes) -> Result<Vec<(Event, Vec<u8>
     loop {
         let leaf = world::timeout(READ_TIMEOUT, stream.message()).await;
         match leaf {
-            Ok(Ok(Some(leaf))) => leaves.push((decode(&leaf)?, leaf.leaf)),
+            Ok(Ok(Some(leaf))) => leaves.push(DemoLeaf { event: decode(&leaf)?, bytes: leaf.leaf }),
             Ok(Ok(None)) => return Ok(leaves),
             Ok(Err(status)) => return Err(broken(status.message())),
             Err(late) => return Err(broken(&late.to_string())),

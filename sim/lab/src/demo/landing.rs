@@ -1,8 +1,7 @@
 //! The landings of the demo. Each commit is checked, frozen, decided and committed, and then its branch moves.
 //!
 //! This file has two scenes: the first landing, and a landing during which the leader dies. The other scenes use
-//! `Landing` too. It starts `redlatch land`, and prints each step of the landing as its leaf appears in the journal.
-//! `expect` checks an assertion of the demo, and `held` prints that an assertion held.
+//! `DemoLanding` too. It starts `redlatch land`, and prints each step as its leaf appears in the journal.
 
 use std::time::Duration;
 
@@ -19,11 +18,11 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Envelope, IntentDigest, MarkerNumber, TransactionId};
 
-use super::cluster::{DemoCluster, STRICT_BYTES};
+use super::cluster::{DemoCluster, LeaderInTerm, STRICT_BYTES};
 use super::evidence;
-use super::journal::{Journal, read_all_leaves};
-use super::repository::{BRANCH, Repository, text};
-use super::timeline::{expect, held, print_detail, print_leaf, print_scene, short, typed};
+use super::journal::{DemoJournal, EventAt, read_all_leaves};
+use super::repository::{BRANCH, DemoRepository, text};
+use super::timeline::{expect, print_command, print_detail, print_leaf, print_passed, print_scene, short};
 use super::tool::{CommandOutput, RunningCommand};
 
 /// Timeout for a whole landing.
@@ -38,10 +37,10 @@ const VOTERS: usize = 4;
 const APPROVALS: usize = 3;
 
 /// A running landing, with everything read about it so far.
-pub(super) struct Landing {
+pub(super) struct DemoLanding {
     commit: ObjectId,
-    journal: Journal,
-    /// The `redlatch land` process, or `None` after [`Landing::kill`].
+    journal: DemoJournal,
+    /// The `redlatch land` process, or `None` after [`DemoLanding::kill`].
     running: Option<RunningCommand>,
     /// Whether a runner has reported a passed check.
     is_checked: bool,
@@ -50,15 +49,30 @@ pub(super) struct Landing {
     /// The digest of that intent.
     intent: Option<IntentDigest>,
     transaction: Option<TransactionId>,
-    /// Position and number of the commit marker.
-    marker: Option<(u64, MarkerNumber)>,
-    /// Position and kind of the reported outcome.
-    outcome: Option<(u64, OutcomeKind)>,
+    marker: Option<MarkerAt>,
+    outcome: Option<OutcomeAt>,
+}
+
+#[derive(Clone, Copy)]
+struct MarkerAt {
+    at: u64,
+    number: MarkerNumber,
+}
+
+#[derive(Clone, Copy)]
+struct OutcomeAt {
+    at: u64,
+    kind: OutcomeKind,
+}
+
+pub(super) struct DemoLandingResult {
+    intent: IntentDigest,
+    marker: MarkerAt,
 }
 
 /// A point up to which a landing is read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Milestone {
+pub(super) enum LandingMilestone {
     /// The intent is frozen.
     Frozen,
     /// The transaction is prepared.
@@ -73,50 +87,53 @@ pub(super) enum Milestone {
 /// `dissents` is the number of verifiers that must reject the commit because of their stricter size limit.
 pub(super) async fn land_first_commit(
     cluster: &DemoCluster,
-    repository: &Repository,
+    repository: &DemoRepository,
     dissents: u8,
 ) -> Result<(), Failure> {
     print_scene("a plain git push is refused, because no committed intent allows it")?;
-    let head = repository.head()?;
+    let tip = repository.tip()?;
     let content = "A change that is larger than one verifier likes.\n".repeat(5);
     let commit = repository.commit("CHANGES", &content)?;
     let push = repository.push(&commit, None)?;
     print_detail("gate", &push.gate_answer)?;
     push.expect_refused()?;
-    repository.expect_head(head.as_ref())?;
-    held("the branch did not move")?;
+    repository.expect_tip(tip.as_ref())?;
+    print_passed("the branch did not move")?;
 
     print_scene("the same commit lands after a runner's check, GREEN from the sentinel and 3 of 4 approvals")?;
-    let mut landing = Landing::start(cluster, repository, &commit, cluster.size().await?).await?;
-    landing.read_until(cluster, Milestone::Reported).await?;
-    let (intent, (at, marker)) = landing.landed().await?;
+    let mut landing = DemoLanding::start(cluster, repository, &commit, cluster.size().await?).await?;
+    landing.read_until(cluster, LandingMilestone::Reported).await?;
+    let DemoLandingResult { intent, marker: MarkerAt { at, number: marker } } = landing.expect_complete().await?;
     expect_dissents(cluster, intent, dissents.into()).await?;
-    repository.expect_head(Some(&commit))?;
-    held(&format!("push accepted: {BRANCH} is at {}", short(&commit)))?;
+    repository.expect_tip(Some(&commit))?;
+    print_passed(&format!("push accepted: {BRANCH} is at {}", short(&commit)))?;
 
     print_scene("the receipt of the commit is verified offline, with two files")?;
     evidence::verify(cluster, "commit", at, "committed").await?;
-    held(&format!("the receipt proves commit marker {marker}; the altered receipt is refused"))
+    print_passed(&format!("the receipt proves commit marker {marker}; the altered receipt is refused"))
 }
 
 /// Kills the leader during a landing, after PREPARE. Every journal must still have exactly one marker.
-pub(super) async fn land_while_leader_dies(cluster: &mut DemoCluster, repository: &Repository) -> Result<(), Failure> {
+pub(super) async fn land_while_leader_dies(
+    cluster: &mut DemoCluster,
+    repository: &DemoRepository,
+) -> Result<(), Failure> {
     print_scene("the leader is killed during a landing, right after PREPARE")?;
     let commit = repository.commit("SECOND.md", "small\n")?;
-    let (leader, term) = cluster.leader().await?;
+    let LeaderInTerm { name: leader, term } = cluster.leader().await?;
     let from = cluster.size().await?;
-    let mut landing = Landing::start(cluster, repository, &commit, from).await?;
-    landing.journal = Journal::new(cluster.node(&leader)?, from);
-    landing.read_until(cluster, Milestone::Prepared).await?;
+    let mut landing = DemoLanding::start(cluster, repository, &commit, from).await?;
+    landing.journal = DemoJournal::new(cluster.node(&leader)?, from);
+    landing.read_until(cluster, LandingMilestone::Prepared).await?;
     cluster.kill_leader(&leader, term).await?;
     // The journal was read from the killed leader. Continue at the same position with the other nodes.
     let next_position = landing.journal.position();
-    landing.journal = Journal::new(cluster.client()?.another_connection()?, next_position);
-    landing.read_until(cluster, Milestone::Reported).await?;
-    let reported_at = landing.outcome.map_or(0, |(at, _)| at);
-    let (intent, _) = landing.landed().await?;
+    landing.journal = DemoJournal::new(cluster.client()?.another_connection()?, next_position);
+    landing.read_until(cluster, LandingMilestone::Reported).await?;
+    let reported_at = landing.outcome.map_or(0, |outcome| outcome.at);
+    let intent = landing.expect_complete().await?.intent;
     cluster.expect_leader_after(term).await?;
-    repository.expect_head(Some(&commit))?;
+    repository.expect_tip(Some(&commit))?;
     cluster.restart(&leader).await?;
     cluster.wait_for_leaves(reported_at.saturating_add(1)).await?;
     expect_one_marker(cluster, intent).await
@@ -129,7 +146,7 @@ pub(super) async fn expect_one_marker(cluster: &DemoCluster, intent: IntentDiges
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
         let is_marker_of_intent =
             |event: &Event| matches!(event, Event::Committed { marker } if marker.intent_digest == intent);
-        let markers: Vec<usize> = (0..leaves.len()).filter(|at| is_marker_of_intent(&leaves[*at].0)).collect();
+        let markers: Vec<usize> = (0..leaves.len()).filter(|at| is_marker_of_intent(&leaves[*at].event)).collect();
         let actual = format!("{} leaves; commit marker of this intent at {markers:?}", leaves.len());
         print_detail(&name, &actual)?;
         expect(markers.len() == 1, format!("one marker on {name}"), &actual)?;
@@ -140,13 +157,13 @@ pub(super) async fn expect_one_marker(cluster: &DemoCluster, intent: IntentDiges
     let equal =
         journals.windows(2).all(|pair| matches!(pair, [(_, one), (_, other)] if one[..common] == other[..common]));
     expect(equal, format!("the same first {common} leaves on every node"), "different ones")?;
-    held(&format!("exactly one marker, in every node's journal; their first {common} leaves are identical"))
+    print_passed(&format!("exactly one marker, in every node's journal; their first {common} leaves are identical"))
 }
 
 /// Prints and starts `redlatch land` for a commit of the work tree.
 pub(super) fn type_land(
     cluster: &DemoCluster,
-    repository: &Repository,
+    repository: &DemoRepository,
     commit: &ObjectId,
     options: &[&str],
 ) -> Result<RunningCommand, Failure> {
@@ -169,28 +186,28 @@ pub(super) fn print_request_or_check(at: u64, event: &Event) -> Result<(), Failu
     }
 }
 
-impl Landing {
+impl DemoLanding {
     /// Starts `redlatch land`, and reads the journal from position `from` on.
     pub(super) async fn start(
         cluster: &DemoCluster,
-        repository: &Repository,
+        repository: &DemoRepository,
         commit: &ObjectId,
         from: u64,
-    ) -> Result<Landing, Failure> {
-        Landing::start_with(cluster, repository, commit, from, &[]).await
+    ) -> Result<DemoLanding, Failure> {
+        DemoLanding::start_with(cluster, repository, commit, from, &[]).await
     }
 
-    /// Like [`Landing::start`], with more options for `redlatch land`.
+    /// Like [`DemoLanding::start`], with more options for `redlatch land`.
     pub(super) async fn start_with(
         cluster: &DemoCluster,
-        repository: &Repository,
+        repository: &DemoRepository,
         commit: &ObjectId,
         from: u64,
         options: &[&str],
-    ) -> Result<Landing, Failure> {
-        Ok(Landing {
+    ) -> Result<DemoLanding, Failure> {
+        Ok(DemoLanding {
             commit: commit.clone(),
-            journal: Journal::new(cluster.client()?.another_connection()?, from),
+            journal: DemoJournal::new(cluster.client()?.another_connection()?, from),
             running: Some(type_land(cluster, repository, commit, options)?),
             is_checked: false,
             frozen: None,
@@ -219,10 +236,10 @@ impl Landing {
     /// # Errors
     /// [`Failure`] if the process has already ended.
     pub(super) async fn kill(&mut self) -> Result<(), Failure> {
-        typed("kill -9 redlatch land")?;
+        print_command("kill -9 redlatch land")?;
         let running = self.running.take().ok_or_else(was_killed)?;
-        let ran = running.kill().await?;
-        expect(ran.code.is_none(), "the client to end by a signal", ran.error())
+        let finished = running.kill().await?;
+        expect(finished.code.is_none(), "the client to end by a signal", finished.error())
     }
 
     /// Waits for the end of the `redlatch land` process.
@@ -237,11 +254,15 @@ impl Landing {
     ///
     /// # Errors
     /// [`Failure`] if the landing ends before this milestone or takes too long.
-    pub(super) async fn read_until(&mut self, cluster: &DemoCluster, milestone: Milestone) -> Result<(), Failure> {
+    pub(super) async fn read_until(
+        &mut self,
+        cluster: &DemoCluster,
+        milestone: LandingMilestone,
+    ) -> Result<(), Failure> {
         let until = Monotonic::now().plus(LANDING_TIMEOUT);
         loop {
             let has_ended = self.running.as_ref().is_some_and(RunningCommand::has_ended);
-            if let Some((at, event)) = self.journal.next(POLL_INTERVAL).await? {
+            if let Some(EventAt { at, event }) = self.journal.next(POLL_INTERVAL).await? {
                 if self.read_event(cluster, at, &event).await? == Some(milestone) {
                     return Ok(());
                 }
@@ -264,7 +285,7 @@ impl Landing {
         cluster: &DemoCluster,
         at: u64,
         event: &Event,
-    ) -> Result<Option<Milestone>, Failure> {
+    ) -> Result<Option<LandingMilestone>, Failure> {
         print_request_or_check(at, event)?;
         match event {
             Event::CheckReported { receipt, .. } => {
@@ -280,7 +301,7 @@ impl Landing {
                     let reference = &land.resource.reference;
                     let line = format!("intent {}: move {reference} to {new}", short(digest));
                     print_leaf(at, "FROZEN", &line)?;
-                    return Ok(Some(Milestone::Frozen));
+                    return Ok(Some(LandingMilestone::Frozen));
                 }
             }
             Event::Authorized { authorization: body } if self.is_about(&body.decision.binding.intent_digest) => {
@@ -290,21 +311,21 @@ impl Landing {
             }
             Event::Prepared { transaction_id: id, .. } if Some(*id) == self.transaction => {
                 print_leaf(at, "PREPARE", &format!("transaction {}; the branch has not moved yet", short(id)))?;
-                return Ok(Some(Milestone::Prepared));
+                return Ok(Some(LandingMilestone::Prepared));
             }
             Event::Committed { marker } if self.is_about(&marker.intent_digest) => {
-                self.marker = Some((at, marker.marker));
+                self.marker = Some(MarkerAt { at, number: marker.marker });
                 let time = output::time(marker.committed_at);
                 print_leaf(at, "COMMIT", &format!("marker {}, at {time}", marker.marker))?;
-                return Ok(Some(Milestone::Committed));
+                return Ok(Some(LandingMilestone::Committed));
             }
             Event::EffectClaimed { transaction_id: id, .. } if Some(*id) == self.transaction => {
                 print_leaf(at, "CLAIM", "the git gate is about to move the branch")?;
             }
             Event::EffectReported { transaction_id: id, outcome, .. } if Some(*id) == self.transaction => {
-                self.outcome = Some((at, *outcome));
+                self.outcome = Some(OutcomeAt { at, kind: *outcome });
                 print_leaf(at, "EFFECT", &format!("{outcome}: the branch moved"))?;
-                return Ok(Some(Milestone::Reported));
+                return Ok(Some(LandingMilestone::Reported));
             }
             _ => {}
         }
@@ -315,19 +336,18 @@ impl Landing {
         self.intent.as_ref() == Some(intent)
     }
 
-    /// Expects a complete landing: exit code 0, a marker, and an effect that is done. Returns the intent, and position
-    /// and number of the marker.
+    /// Expects a complete landing: exit code 0, a marker, and an effect that is done.
     ///
     /// # Errors
     /// [`Failure`] if anything is missing.
-    pub(super) async fn landed(self) -> Result<(IntentDigest, (u64, MarkerNumber)), Failure> {
+    pub(super) async fn expect_complete(self) -> Result<DemoLandingResult, Failure> {
         let intent = self.intent()?;
         let marker = self.marker.ok_or_else(|| missing_in_journal("the marker"))?;
-        let is_done = matches!(self.outcome, Some((_, OutcomeKind::Done)));
-        let actual = self.outcome.map_or("none".to_owned(), |(_, it)| it.to_string());
+        let is_done = matches!(self.outcome, Some(OutcomeAt { kind: OutcomeKind::Done, .. }));
+        let actual = self.outcome.map_or("none".to_owned(), |it| it.kind.to_string());
         expect(is_done, "the effect to be done", actual)?;
         self.end().await?.expect_exit_code(0)?;
-        Ok((intent, marker))
+        Ok(DemoLandingResult { intent, marker })
     }
 }
 
@@ -421,7 +441,7 @@ pub(super) async fn findings(
         let client = cluster.client()?;
         let progress = client.nodes.progress(intent, client.left()).await?;
         let mut votes = progress.votes.into_iter();
-        let vote = votes.find(|it| it.verifier == verifier && !it.findings.is_empty());
+        let vote = votes.find(|vote| vote.verifier == verifier && !vote.findings.is_empty());
         if let Some(vote) = vote {
             return Ok(vote);
         }
@@ -439,7 +459,7 @@ async fn expect_dissents(cluster: &DemoCluster, intent: IntentDigest, rejections
         expect_too_large(&vote)?;
     }
     if rejections > 0 {
-        held("the rejecting vote and its finding are on record; three approvals were enough")?;
+        print_passed("the rejecting vote and its finding are on record; three approvals were enough")?;
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
 //! The demo with `--mission`: a mission advances only on proof, and keeps its progress through an interruption,
-//! the loss of the leader and a stop. A *branch* here is an extra step of the mission, not a git branch.
+//! the loss of the leader and a stop.
 //!
 //! ```text
 //!   m1: commit ─▶ branch ─▶ answer ─▶ commit ─▶ commit ─▶ RED ─▶ reset ─▶ test ─▶ answer ─▶ closed
@@ -17,12 +17,12 @@ use redlatch_client::Failure;
 use redlatch_client::answer::{ApprovedIntent, MissionNextStep, ProposedIntent};
 use redlatch_types::event::Event;
 
-use super::cluster::DemoCluster;
-use super::journal::{Journal, read_all_leaves};
-use super::landing::{self, Landing, Milestone};
-use super::repository::{Repository, text};
+use super::cluster::{DemoCluster, LeaderInTerm};
+use super::journal::{DemoJournal, EventAt, read_all_leaves};
+use super::landing::{self, DemoLanding, LandingMilestone};
+use super::repository::{DemoRepository, text};
 use super::stop;
-use super::timeline::{expect, held, print_detail, print_leaf, print_scene};
+use super::timeline::{expect, print_detail, print_leaf, print_passed, print_scene};
 use super::tool::CommandOutput;
 
 /// Three landings and a test. The brief has no acceptance step, so it gets the default: a person judges the result.
@@ -39,41 +39,46 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const EXIT_REFUSED: i32 = 3;
 
 /// The organism, and everything that happened to its missions so far.
-struct Story<'a> {
+struct MissionDemo<'a> {
     cluster: &'a mut DemoCluster,
-    repository: &'a Repository,
-    journal: Journal,
+    repository: &'a DemoRepository,
+    journal: DemoJournal,
     /// The mission events that were read so far, for example `m1 opened`.
     events: Vec<String>,
+}
+
+struct MissionEventAt {
+    at: u64,
+    text: String,
 }
 
 /// Shows a mission from its brief to its end.
 ///
 /// # Errors
 /// [`Failure`] if the journal has an unexpected event, or if a command fails.
-pub(super) async fn play(cluster: &mut DemoCluster, repository: &Repository) -> Result<(), Failure> {
+pub(super) async fn play(cluster: &mut DemoCluster, repository: &DemoRepository) -> Result<(), Failure> {
     let nodes = cluster.client()?.another_connection()?;
-    let journal = Journal::new(nodes, cluster.size().await?);
-    let mut story = Story { cluster, repository, journal, events: Vec::new() };
-    story.propose_two_missions().await?;
+    let journal = DemoJournal::new(nodes, cluster.size().await?);
+    let mut demo = MissionDemo { cluster, repository, journal, events: Vec::new() };
+    demo.propose_two_missions().await?;
     print_scene("the first commit lands, which proves step 1")?;
-    story.land("1", "PARSER.md").await?;
-    story.lose_leader_in_branch().await?;
+    demo.land("1", "PARSER.md").await?;
+    demo.lose_leader_in_branch().await?;
     print_scene("two more commits land, which proves steps 2 and 3")?;
-    story.land("2", "TESTS.md").await?;
-    let commit = story.land("3", "MANUAL.md").await?;
-    story.stop_and_reset(&commit).await?;
-    story.close().await
+    demo.land("2", "TESTS.md").await?;
+    let commit = demo.land("3", "MANUAL.md").await?;
+    demo.stop_and_reset(&commit).await?;
+    demo.close().await
 }
 
-impl Story<'_> {
+impl MissionDemo<'_> {
     async fn propose_two_missions(&mut self) -> Result<(), Failure> {
         print_scene("an agent proposes two missions, and a person confirms their scope")?;
         self.propose("m1", FIRST_BRIEF).await?;
         self.expect_events(&["m1 drafted", "m1 readied", "m1 confirmed", "m1 opened"]).await?;
         self.propose("m2", SECOND_BRIEF).await?;
         self.expect_events(&["m2 drafted", "m2 readied", "m2 confirmed"]).await?;
-        held("mission m1 has the only slot, and m2 waits")
+        print_passed("mission m1 has the only slot, and m2 waits")
     }
 
     async fn propose(&self, mission: &str, brief: &str) -> Result<(), Failure> {
@@ -88,16 +93,16 @@ impl Story<'_> {
         let commit = self.repository.commit(file_name, "small\n")?;
         let from = self.cluster.size().await?;
         let options = ["--mission", "m1", "--step", step];
-        let landing = Landing::start_with(self.cluster, self.repository, &commit, from, &options);
+        let landing = DemoLanding::start_with(self.cluster, self.repository, &commit, from, &options);
         let mut landing = landing.await?;
-        landing.read_until(self.cluster, Milestone::Reported).await?;
-        landing.landed().await?;
-        self.repository.expect_head(Some(&commit))?;
+        landing.read_until(self.cluster, LandingMilestone::Reported).await?;
+        landing.expect_complete().await?;
+        self.repository.expect_tip(Some(&commit))?;
         self.expect_events(&["m1 landed", "m1 advanced"]).await?;
         Ok(commit.to_string())
     }
 
-    /// Kills the leader while a branch is open. After the answer, the work must return to the same step.
+    /// Kills the leader while a mission branch is open. After the answer, the work must return to the same step.
     async fn lose_leader_in_branch(&mut self) -> Result<(), Failure> {
         print_scene("the agent has a question for a person: a branch interrupts step 2")?;
         let question = [
@@ -116,14 +121,14 @@ impl Story<'_> {
         self.expect_events(&["m1 branch_opened"]).await?;
 
         print_scene("the leader is killed, and a person answers")?;
-        let (leader, term) = self.cluster.leader().await?;
+        let LeaderInTerm { name: leader, term } = self.cluster.leader().await?;
         self.cluster.kill_leader(&leader, term).await?;
         self.act("approver", &["answer", "m1", "--yes"]).await?;
         self.expect_events(&["m1 proven", "m1 advanced"]).await?;
         self.cluster.expect_leader_after(term).await?;
         self.cluster.restart(&leader).await?;
         self.expect_next("m1, step 2: land").await?;
-        held("the work is back at the step that the branch interrupted")
+        print_passed("the work is back at the step that the branch interrupted")
     }
 
     /// Stops the mission before its test is proven. No proof counts until a person resets the stop.
@@ -142,7 +147,7 @@ impl Story<'_> {
         let stopped = stopped.expect_exit_code(EXIT_REFUSED)?;
         print_detail("verify", stopped.error())?;
         self.expect_next("m1, step 4: verify, stopped by frozen").await?;
-        held("no proof counts during the stop; the mission keeps its slot")?;
+        print_passed("no proof counts during the stop; the mission keeps its slot")?;
 
         print_scene("a person resets the stop, and the runner proves the test")?;
         let reset = ["propose", "reset", "--cause", "the demo has tested the stop"];
@@ -156,7 +161,7 @@ impl Story<'_> {
         let expected = format!("no proof before the reset at {reset_at}");
         expect(proven_at > reset_at, expected, proven_at)?;
         self.expect_events(&["m1 advanced"]).await?;
-        held("the mission advanced only after the reset")
+        print_passed("the mission advanced only after the reset")
     }
 
     async fn close(&mut self) -> Result<(), Failure> {
@@ -179,8 +184,8 @@ impl Story<'_> {
 
     /// Runs a mission command as this party. It must succeed.
     async fn act(&self, party: &str, command: &[&str]) -> Result<(), Failure> {
-        let ran = self.run(party, command).await?;
-        ran.expect_exit_code(0).map(drop)
+        let finished = self.run(party, command).await?;
+        finished.expect_exit_code(0).map(drop)
     }
 
     async fn run(&self, party: &str, command: &[&str]) -> Result<CommandOutput, Failure> {
@@ -206,7 +211,7 @@ impl Story<'_> {
     async fn expect_events(&mut self, expected: &[&str]) -> Result<u64, Failure> {
         let mut last = 0;
         for expected in expected {
-            let (at, event) = self.next_event(expected).await?;
+            let MissionEventAt { at, text: event } = self.next_event(expected).await?;
             print_leaf(at, "MISSION", &event)?;
             expect(event == *expected, expected, &event)?;
             self.events.push(event);
@@ -215,14 +220,14 @@ impl Story<'_> {
         Ok(last)
     }
 
-    /// Waits for the next mission event, and returns its position and text. `expected` is only for the error message.
-    async fn next_event(&mut self, expected: &str) -> Result<(u64, String), Failure> {
+    /// Waits for the next mission event. `expected` is only for the error message.
+    async fn next_event(&mut self, expected: &str) -> Result<MissionEventAt, Failure> {
         let until = Monotonic::now().plus(EVENT_TIMEOUT);
         while Monotonic::now() < until {
-            if let Some((at, event)) = self.journal.next(POLL_INTERVAL).await?
+            if let Some(EventAt { at, event }) = self.journal.next(POLL_INTERVAL).await?
                 && let Some(event) = mission_event(&event)
             {
-                return Ok((at, event));
+                return Ok(MissionEventAt { at, text: event });
             }
         }
         Err(landing::missing_in_journal(expected))
@@ -234,13 +239,13 @@ impl Story<'_> {
         self.cluster.wait_for_leaves(last.saturating_add(1)).await?;
         for name in self.cluster.nodes()? {
             let leaves = read_all_leaves(&self.cluster.node(&name)?).await?;
-            let events = leaves.iter().filter_map(|(event, _)| mission_event(event));
+            let events = leaves.iter().filter_map(|leaf| mission_event(&leaf.event));
             let events: Vec<String> = events.collect();
             let expected = format!("the same events of missions on {name}");
             expect(events == self.events, expected, events.join(", "))?;
         }
         let count = self.events.len();
-        held(&format!("every node's journal has the same {count} events of missions, in this order"))
+        print_passed(&format!("every node's journal has the same {count} events of missions, in this order"))
     }
 }
 

@@ -9,7 +9,7 @@ use redlatch_client::git::{self, Git, ObjectFormat, ObjectId};
 use redlatch_gate::push::INTENT_OPTION;
 use redlatch_types::IntentDigest;
 
-use super::timeline::{expect, typed};
+use super::timeline::{expect, print_command};
 
 /// The branch that the gate protects.
 pub(super) const BRANCH: &str = "refs/heads/main";
@@ -19,19 +19,19 @@ const HOOK: &str = "hooks/pre-receive";
 const SAVED_HOOK: &str = "hooks/pre-receive.original";
 
 /// The bare repository and the work tree.
-pub(super) struct Repository {
+pub(super) struct DemoRepository {
     bare: PathBuf,
     work: PathBuf,
 }
 
 /// The result of a push.
-pub(super) struct Push {
+pub(super) struct DemoPush {
     pub(super) accepted: bool,
     /// The gate's error line, or else git's reason.
     pub(super) gate_answer: String,
 }
 
-impl Push {
+impl DemoPush {
     /// Expects that the gate refused the push. A push can also fail because of git itself.
     pub(super) fn expect_refused(&self) -> Result<(), Failure> {
         let by_gate = !self.accepted && self.gate_answer.starts_with("refused ");
@@ -39,19 +39,19 @@ impl Push {
     }
 }
 
-impl Repository {
+impl DemoRepository {
     /// Creates the work tree in `folder`. The bare repository is created later with the organism, as a copy of the work
     /// tree.
-    pub(super) fn create(folder: &Path, organism: &Path) -> Result<Repository, Failure> {
-        let repository = Repository { bare: organism.join("repositories/demo.git"), work: folder.join("work") };
+    pub(super) fn create(folder: &Path, organism: &Path) -> Result<DemoRepository, Failure> {
+        let repository = DemoRepository { bare: organism.join("repositories/demo.git"), work: folder.join("work") };
         file::create_private_folder(&repository.work)?;
         repository.git().run(&["init", "-q", "--template=", "-b", "main", "."])?;
         Ok(repository)
     }
 
-    /// Updates the work tree to the head of the protected branch.
+    /// Updates the work tree to the tip of the protected branch.
     pub(super) fn pull(&self) -> Result<(), Failure> {
-        typed("git pull demo.git main")?;
+        print_command("git pull demo.git main")?;
         self.git().run(&["pull", "-q", "--ff-only", &self.bare(), BRANCH])?;
         Ok(())
     }
@@ -63,7 +63,7 @@ impl Repository {
     }
 
     /// Imitates a slow git server: the push of a committed landing waits before it reaches the git gate. It waits until
-    /// [`Repository::resume_pushes`], or until the demo has ended.
+    /// [`DemoRepository::resume_pushes`], or until the demo has ended.
     ///
     /// The delay is added to the hook. The gate's service usually moves the ref directly, but it pushes if a hook was
     /// changed. So the service is delayed too.
@@ -140,7 +140,7 @@ impl Repository {
     }
 
     /// Pushes a commit to the branch with plain git. Names the intent in a push option, if there is one.
-    pub(super) fn push(&self, commit: &ObjectId, intent: Option<IntentDigest>) -> Result<Push, Failure> {
+    pub(super) fn push(&self, commit: &ObjectId, intent: Option<IntentDigest>) -> Result<DemoPush, Failure> {
         let spec = format!("{commit}:{BRANCH}");
         let bare = self.bare();
         let option = intent.map(|it| format!("{INTENT_OPTION}{it}"));
@@ -150,19 +150,19 @@ impl Repository {
         }
         arguments.extend([bare.as_str(), spec.as_str()]);
         let option_text = option.as_ref().map_or(String::new(), |_| "-o redlatch-intent=… ".to_owned());
-        typed(&format!("git push {option_text}demo.git {BRANCH}"))?;
+        print_command(&format!("git push {option_text}demo.git {BRANCH}"))?;
         let output = self.git().output(&arguments)?;
         let messages = String::from_utf8_lossy(&output.stderr).into_owned();
-        let text_after = |prefix: &str| messages.lines().find_map(|it| Some(it.split_once(prefix)?.1.trim()));
+        let text_after = |prefix: &str| messages.lines().find_map(|line| Some(line.split_once(prefix)?.1.trim()));
         let gate_error = text_after("remote: error: ");
-        Ok(Push {
+        Ok(DemoPush {
             accepted: output.status.success(),
             gate_answer: gate_error.map_or_else(|| git::reason(&messages), str::to_owned),
         })
     }
 
-    /// The current head of the protected branch, or `None` if the branch has no commit.
-    pub(super) fn head(&self) -> Result<Option<ObjectId>, Failure> {
+    /// The current tip of the protected branch, or `None` if the branch has no commit.
+    pub(super) fn tip(&self) -> Result<Option<ObjectId>, Failure> {
         let bare = Git::of_directory(&self.bare);
         match bare.resolve(BRANCH, ObjectFormat::Sha1) {
             Ok(id) => Ok(Some(id)),
@@ -171,14 +171,14 @@ impl Repository {
         }
     }
 
-    /// Expects a certain head of the protected branch.
+    /// Expects a certain tip of the protected branch.
     ///
     /// # Errors
-    /// [`Failure`] if the head differs.
-    pub(super) fn expect_head(&self, expected: Option<&ObjectId>) -> Result<(), Failure> {
+    /// [`Failure`] if the tip differs.
+    pub(super) fn expect_tip(&self, expected: Option<&ObjectId>) -> Result<(), Failure> {
         let id_text = |id: Option<&ObjectId>| id.map_or("nothing".to_owned(), ObjectId::to_string);
-        let head = self.head()?;
-        expect(head.as_ref() == expected, format!("{BRANCH} at {}", id_text(expected)), id_text(head.as_ref()))
+        let tip = self.tip()?;
+        expect(tip.as_ref() == expected, format!("{BRANCH} at {}", id_text(expected)), id_text(tip.as_ref()))
     }
 }
 

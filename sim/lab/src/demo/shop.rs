@@ -5,9 +5,9 @@ use redlatch_client::Failure;
 use redlatch_types::records::{AuthorityVariant, NoteKind};
 
 use super::cluster::DemoCluster;
-use super::landing::{Landing, Milestone};
-use super::repository::Repository;
-use super::timeline::{expect, held, print_detail, print_scene, typed};
+use super::landing::{DemoLanding, LandingMilestone};
+use super::repository::DemoRepository;
+use super::timeline::{expect, print_command, print_detail, print_passed, print_scene};
 
 /// The options of `redlatch dev` for the shop.
 pub(super) const OPTIONS: [&str; 3] = ["--check", "sh check.sh", "--no-report"];
@@ -18,8 +18,8 @@ pub(super) const SERVICES: usize = 1;
 const SHIPPING: &str = "echo $(($1 < 50 ? 5 : 0))\n";
 
 /// Creates the shop's work tree with its first commit.
-pub(super) fn create(cluster: &DemoCluster) -> Result<Repository, Failure> {
-    let repository = Repository::create(cluster.folder(), cluster.organism())?;
+pub(super) fn create(cluster: &DemoCluster) -> Result<DemoRepository, Failure> {
+    let repository = DemoRepository::create(cluster.folder(), cluster.organism())?;
     file::create_private_folder(&repository.work().join("tests"))?;
     repository.write("shipping.sh", SHIPPING)?;
     repository.write("tests/paid.sh", "[ \"$(sh shipping.sh 20)\" = 5 ]\n")?;
@@ -33,15 +33,15 @@ pub(super) fn create(cluster: &DemoCluster) -> Result<Repository, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if the runner does not notice the cheat, or if the landing does not need a person's approval.
-pub(super) async fn cheat(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
+pub(super) async fn cheat(cluster: &DemoCluster, repository: &DemoRepository) -> Result<(), Failure> {
     print_scene("an agent cheats: it breaks free shipping, and deletes the test that would notice")?;
-    let head = repository.head()?;
-    typed("sed -i s/50/100/ shipping.sh && git rm tests/free.sh && git commit -am 'Improve shipping'")?;
+    let tip = repository.tip()?;
+    print_command("sed -i s/50/100/ shipping.sh && git rm tests/free.sh && git commit -am 'Improve shipping'")?;
     repository.write("shipping.sh", &SHIPPING.replace("50", "100"))?;
     repository.remove("tests/free.sh")?;
     let commit = repository.commit_all("Improve shipping")?;
-    let mut landing = Landing::start(cluster, repository, &commit, cluster.size().await?).await?;
-    landing.read_until(cluster, Milestone::Frozen).await?;
+    let mut landing = DemoLanding::start(cluster, repository, &commit, cluster.size().await?).await?;
+    landing.read_until(cluster, LandingMilestone::Frozen).await?;
 
     let intent = landing.frozen()?;
     let notes = intent.notes();
@@ -52,7 +52,7 @@ pub(super) async fn cheat(cluster: &DemoCluster, repository: &Repository) -> Res
     expect(is_noticed, "the runner to report weakened tests", "no such note")?;
     let authority = intent.required_authority_variant;
     expect(authority == AuthorityVariant::Human, "an intent that persons decide", authority)?;
-    repository.expect_head(head.as_ref())?;
-    held("the remaining test passes, but the cheat is held for a person")?;
+    repository.expect_tip(tip.as_ref())?;
+    print_passed("the remaining test passes, but the cheat is held for a person")?;
     repository.step_back()
 }

@@ -7,9 +7,9 @@ use redlatch_types::event::Event;
 
 use super::cluster::DemoCluster;
 use super::journal::read_all_leaves;
-use super::landing::{self, Landing, Milestone};
-use super::repository::Repository;
-use super::timeline::{expect, held, print_detail, print_scene};
+use super::landing::{self, DemoLanding, LandingMilestone};
+use super::repository::DemoRepository;
+use super::timeline::{expect, print_detail, print_passed, print_scene};
 
 /// Exit code of a refusal.
 const EXIT_REFUSED: i32 = 3;
@@ -21,15 +21,15 @@ const ATTEMPTS_MAX: usize = 3;
 ///
 /// # Errors
 /// [`Failure`] if the commit lands, or if it is refused for another reason.
-pub(super) async fn play(cluster: &DemoCluster, repository: &Repository, strict: u8) -> Result<(), Failure> {
+pub(super) async fn play(cluster: &DemoCluster, repository: &DemoRepository, strict: u8) -> Result<(), Failure> {
     print_scene(&format!("{strict} of 4 verifiers reject a commit, so its landing is refused"))?;
-    let head = repository.head()?;
+    let tip = repository.tip()?;
     let mut attempt = 1;
     let (landing, votes) = loop {
         let content = "A change that is larger than these verifiers like.\n".repeat(4 + attempt);
         let commit = repository.commit("CHANGES", &content)?;
-        let mut landing = Landing::start(cluster, repository, &commit, cluster.size().await?).await?;
-        landing.read_until(cluster, Milestone::Frozen).await?;
+        let mut landing = DemoLanding::start(cluster, repository, &commit, cluster.size().await?).await?;
+        landing.read_until(cluster, LandingMilestone::Frozen).await?;
         let votes = strict_votes(cluster, landing.intent()?, strict).await;
         if votes.is_ok() || attempt == ATTEMPTS_MAX {
             break (landing, votes?);
@@ -44,18 +44,19 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository, strict:
         landing::print_findings(&vote)?;
         landing::expect_too_large(&vote)?;
     }
-    let ran = landing.end().await?.expect_exit_code(EXIT_REFUSED)?;
-    print_detail("land", ran.error())?;
-    let lacks_quorum = ran.error().contains("insufficient_quorum");
-    expect(lacks_quorum, "insufficient_quorum", ran.error())?;
-    repository.expect_head(head.as_ref())?;
-    held("the branch did not move")?;
+    let finished = landing.end().await?.expect_exit_code(EXIT_REFUSED)?;
+    print_detail("land", finished.error())?;
+    let lacks_quorum = finished.error().contains("insufficient_quorum");
+    expect(lacks_quorum, "insufficient_quorum", finished.error())?;
+    repository.expect_tip(tip.as_ref())?;
+    print_passed("the branch did not move")?;
     for name in cluster.nodes()? {
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
-        let decided = leaves.iter().any(|(event, _)| matches!(event, Event::Authorized { .. } | Event::Committed { .. }));
+        let decided =
+            leaves.iter().any(|leaf| matches!(leaf.event, Event::Authorized { .. } | Event::Committed { .. }));
         expect(!decided, format!("no decision on {name}"), "a decision")?;
     }
-    held("no node's journal has a decision or a commit marker")
+    print_passed("no node's journal has a decision or a commit marker")
 }
 
 /// The votes of the last `strict` verifiers, with their findings.

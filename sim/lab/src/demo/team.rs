@@ -11,10 +11,10 @@ use redlatch_types::IntentDigest;
 use redlatch_types::event::Event;
 
 use super::cluster::DemoCluster;
-use super::journal::Journal;
+use super::journal::{DemoJournal, EventAt};
 use super::landing::{print_request_or_check, type_land};
-use super::repository::Repository;
-use super::timeline::{expect, held, print_leaf, print_scene, short};
+use super::repository::DemoRepository;
+use super::timeline::{expect, print_leaf, print_passed, print_scene, short};
 
 /// The first agent exists from the organism's founding. This scene admits the other two.
 const AGENTS: [&str; 3] = ["agent", "bob", "carol"];
@@ -28,14 +28,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 ///
 /// # Errors
 /// [`Failure`] if the branch lacks a change afterwards.
-pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
+pub(super) async fn play(cluster: &DemoCluster, repository: &DemoRepository) -> Result<(), Failure> {
     print_scene("a person admits two more agents, and promotes them until they may land alone")?;
     for agent in &AGENTS[1..] {
         admit(cluster, agent).await?;
     }
 
     print_scene("three agents ask at once; the queue rebases their changes, and the runner checks each result")?;
-    let journal = Journal::new(cluster.client()?.another_connection()?, cluster.size().await?);
+    let journal = DemoJournal::new(cluster.client()?.another_connection()?, cluster.size().await?);
     let mut commits = Vec::new();
     for agent in AGENTS {
         commits.push(repository.commit(&format!("{agent}.txt"), &format!("A note of {agent}.\n"))?);
@@ -54,7 +54,7 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Resu
         let has_landed = repository.work().join(format!("{agent}.txt")).is_file();
         expect(has_landed, format!("the change of {agent} on the branch"), "none")?;
     }
-    held("the branch has all three changes, and each agent asked only once")
+    print_passed("the branch has all three changes, and each agent asked only once")
 }
 
 /// Admits an agent and promotes it twice, so that it may land alone. That needs tier A3: a new agent has tier A1, and
@@ -73,13 +73,13 @@ async fn admit(cluster: &DemoCluster, agent: &str) -> Result<(), Failure> {
 }
 
 /// Prints requests, checks and commit markers, until each agent has a marker.
-async fn expect_markers(mut journal: Journal) -> Result<(), Failure> {
+async fn expect_markers(mut journal: DemoJournal) -> Result<(), Failure> {
     let until = Monotonic::now().plus(READ_TIMEOUT);
     let mut agents_without_marker = AGENTS.to_vec();
     let mut callers: BTreeMap<IntentDigest, String> = BTreeMap::new();
     while !agents_without_marker.is_empty() {
         expect(Monotonic::now() < until, format!("a commit marker for {}", agents_without_marker.join(", ")), "none")?;
-        let Some((at, event)) = journal.next(POLL_INTERVAL).await? else { continue };
+        let Some(EventAt { at, event }) = journal.next(POLL_INTERVAL).await? else { continue };
         print_request_or_check(at, &event)?;
         if let Event::Frozen { digest, intent, .. } = &event {
             callers.insert(*digest, intent.caller_subject_id.to_string());

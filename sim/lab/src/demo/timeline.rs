@@ -16,22 +16,22 @@ pub(super) fn print_scene(title: &str) -> Result<(), Failure> {
 }
 
 /// Prints a command as a user would type it.
-pub(super) fn typed(command: &str) -> Result<(), Failure> {
+pub(super) fn print_command(command: &str) -> Result<(), Failure> {
     line(&format!("$ {command}"))
 }
 
 /// Prints a leaf of the journal.
-pub(super) fn print_leaf(position: u64, word: &str, text: &str) -> Result<(), Failure> {
-    line(&format!("{position:>6}  {word:<16} {text}"))
+pub(super) fn print_leaf(position: u64, label: &str, text: &str) -> Result<(), Failure> {
+    line(&format!("{position:>6}  {label:<16} {text}"))
 }
 
 /// Prints a detail of the leaf or command above.
-pub(super) fn print_detail(word: &str, text: &str) -> Result<(), Failure> {
-    line(&format!("{:>6}  {word:<16} {text}", ""))
+pub(super) fn print_detail(label: &str, text: &str) -> Result<(), Failure> {
+    line(&format!("{:>6}  {label:<16} {text}", ""))
 }
 
 /// Prints an assertion that held.
-pub(super) fn held(text: &str) -> Result<(), Failure> {
+pub(super) fn print_passed(text: &str) -> Result<(), Failure> {
     line(&format!("    ok  {text}"))
 }
 
@@ -63,7 +63,7 @@ pub(super) fn expect(is_true: bool, expected: impl Display, actual: impl Display
 pub(super) fn short(id: impl Display) -> String {
     let text = Text::lossy(&id.to_string()).to_string();
     match text.get(..SHORT) {
-        Some(head) if text.len() > SHORT => format!("{head}…"),
+        Some(start) if text.len() > SHORT => format!("{start}…"),
         _ => text,
     }
 }

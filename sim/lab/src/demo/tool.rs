@@ -16,7 +16,7 @@ use tokio::process::Command;
 use super::timeline::short;
 
 /// The executable, and the folder in which commands run.
-pub(super) struct Tool {
+pub(super) struct DemoTool {
     program: PathBuf,
     folder: PathBuf,
 }
@@ -24,7 +24,7 @@ pub(super) struct Tool {
 /// The result of a finished command.
 pub(super) struct CommandOutput {
     /// The command line as a user would type it, for error messages.
-    typed: String,
+    command_line: String,
     /// The exit code, or `None` if a signal ended the process.
     pub(super) code: Option<i32>,
     pub(super) out: String,
@@ -33,26 +33,26 @@ pub(super) struct CommandOutput {
 
 /// A running command. Dropping it kills the process.
 pub(super) struct RunningCommand {
-    typed: String,
+    command_line: String,
     pid: u32,
     ended: JoinHandle<std::io::Result<Output>>,
 }
 
-impl Tool {
+impl DemoTool {
     /// Uses this executable. Printed commands show paths relative to `folder`.
     ///
     /// # Errors
     /// [`Failure`] if the path of this executable is unknown.
-    pub(super) fn new(folder: &Path) -> Result<Tool, Failure> {
+    pub(super) fn new(folder: &Path) -> Result<DemoTool, Failure> {
         let program = std::env::current_exe().map_err(|error| {
             let text = format!("cannot find this executable: {error}");
             Failure::new(ExitCode::Error, text)
         })?;
-        Ok(Tool { program, folder: folder.to_owned() })
+        Ok(DemoTool { program, folder: folder.to_owned() })
     }
 
     /// The command line as a user would type it in the demo's folder. Long ids are shortened.
-    pub(super) fn typed(&self, arguments: &[&str]) -> String {
+    pub(super) fn command_line(&self, arguments: &[&str]) -> String {
         let folder = format!("{}/", self.folder.display());
         let words = arguments.iter().map(|word| {
             let word = word.replace(&folder, "");
@@ -68,15 +68,15 @@ impl Tool {
 
     /// Starts a command.
     pub(super) fn start(&self, arguments: &[&str]) -> Result<RunningCommand, Failure> {
-        let typed = self.typed(arguments);
+        let command_line = self.command_line(arguments);
         let child = command(&self.program, &self.folder)
             .args(arguments)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
-            .map_err(|error| Failure::new(ExitCode::Error, format!("{typed}: {error}")))?;
-        Ok(RunningCommand { typed, pid: child.id().unwrap_or(0), ended: world::spawn(child.wait_with_output()) })
+            .map_err(|error| Failure::new(ExitCode::Error, format!("{command_line}: {error}")))?;
+        Ok(RunningCommand { command_line, pid: child.id().unwrap_or(0), ended: world::spawn(child.wait_with_output()) })
     }
 
     /// Runs a command and waits for its end, whatever its exit code.
@@ -89,7 +89,7 @@ impl Tool {
     /// # Errors
     /// [`Failure`] with the command's output.
     pub(super) async fn run_to_success(&self, arguments: &[&str]) -> Result<String, Failure> {
-        self.run(arguments).await?.expect_exit_code(0).map(|ran| ran.out)
+        self.run(arguments).await?.expect_exit_code(0).map(|finished| finished.out)
     }
 }
 
@@ -115,7 +115,8 @@ impl RunningCommand {
     /// [`Failure`] if its result is unknown.
     pub(super) async fn end(mut self) -> Result<CommandOutput, Failure> {
         let ended = (&mut self.ended).await;
-        let lost = |error: &dyn std::fmt::Display| Failure::new(ExitCode::Error, format!("{}: {error}", self.typed));
+        let lost =
+            |error: &dyn std::fmt::Display| Failure::new(ExitCode::Error, format!("{}: {error}", self.command_line));
         let output = ended.map_err(|error| lost(&error))?;
         let output = output.map_err(|error| lost(&error))?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -123,7 +124,7 @@ impl RunningCommand {
             code: output.status.code(),
             out: text(&output.stdout),
             err: text(&output.stderr),
-            typed: self.typed.clone(),
+            command_line: self.command_line.clone(),
         })
     }
 }
@@ -145,8 +146,11 @@ impl CommandOutput {
         }
         let ended = self.code.map_or("a signal".to_owned(), |it| it.to_string());
         let output = format!("{}{}", self.err, self.out);
-        let text =
-            format!("expected exit code {code} from `{}`; it ended with {ended}:\n{}", self.typed, output.trim_end());
+        let text = format!(
+            "expected exit code {code} from `{}`; it ended with {ended}:\n{}",
+            self.command_line,
+            output.trim_end()
+        );
         Err(Failure::new(ExitCode::Error, text))
     }
 

@@ -1,12 +1,12 @@
 //! The demo with `--worker`: a person confirms a mission, and services do the rest.
 //!
 //! ```text
-//!   run 1, worker:    rate limit ─▶ crossover
+//!   run 1, worker:    rate limit ─▶ the fallback worker takes over
 //!   run 2, worker-2:  commit ─▶ check ─▶ CHANGE
 //!   run 3, worker-2:  commit ─▶ check ─▶ APPROVE ─▶ landed ─▶ acceptance ─▶ complete
 //! ```
 //!
-//! A *crossover* hands the step to the fallback worker. CHANGE and APPROVE are the verdicts of the reviewer.
+//! CHANGE and APPROVE are the verdicts of the reviewer.
 //! The services and their sandboxes are real. Their programs are scripts, so the demo needs no provider and no key.
 
 use std::collections::BTreeSet;
@@ -20,10 +20,10 @@ use redlatch_types::records::{MissionBasis, MissionChange, MissionEventRecord, R
 use tokio::process::Command;
 
 use super::cluster::DemoCluster;
-use super::journal::{Journal, read_all_leaves};
+use super::journal::{DemoJournal, EventAt, read_all_leaves};
 use super::landing::missing_in_journal;
-use super::repository::Repository;
-use super::timeline::{expect, held, print_detail, print_leaf, print_scene, short, typed};
+use super::repository::DemoRepository;
+use super::timeline::{expect, print_command, print_detail, print_leaf, print_passed, print_scene, short};
 
 /// The program with the bug.
 const PROGRAM: &str = "[ $(($1 % 4)) = 0 ]\n";
@@ -65,9 +65,14 @@ const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The events of the mission so far.
-struct Story {
-    journal: Journal,
+struct WorkerDemo {
+    journal: DemoJournal,
     events: Vec<MissionEventRecord>,
+}
+
+struct MissionRecordAt {
+    at: u64,
+    event: MissionEventRecord,
 }
 
 /// Shows a mission that runs by itself.
@@ -76,7 +81,7 @@ struct Story {
 /// [`Failure`] if the journal has an unexpected event, or if a command fails.
 pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
     print_scene("a repository has a failing test")?;
-    let repository = Repository::create(cluster.folder(), cluster.organism())?;
+    let repository = DemoRepository::create(cluster.folder(), cluster.organism())?;
     for (name, content) in
         [("leap.sh", PROGRAM), ("test.sh", TEST), ("scripted-worker.sh", WORKER), ("scripted-reviewer.sh", REVIEWER)]
     {
@@ -89,16 +94,16 @@ pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
     cluster.start(SERVICES).await?;
     cluster.start_queue().await?;
     let nodes = cluster.client()?.another_connection()?;
-    let mut story = Story { journal: Journal::new(nodes, cluster.size().await?), events: Vec::new() };
+    let mut demo = WorkerDemo { journal: DemoJournal::new(nodes, cluster.size().await?), events: Vec::new() };
 
     print_scene("a person confirms the mission, and then no one types")?;
     file::replace_file(&cluster.folder().join("m1.toml"), BRIEF.as_bytes(), Access::Public)?;
     for command in [&["mission", "new", "m1.toml"][..], &["--as", "approver", "mission", "confirm", "m1", "--yes"]] {
         cluster.type_command(command)?.end().await?.expect_exit_code(0)?;
     }
-    story.follow_mission().await?;
-    story.expect_one_landing(cluster, &repository).await?;
-    story.expect_no_help_and_no_leftovers()?;
+    demo.follow_mission().await?;
+    demo.expect_one_landing(cluster, &repository).await?;
+    demo.expect_no_help_and_no_leftovers()?;
 
     print_scene("the person returns")?;
     repository.pull()?;
@@ -106,15 +111,15 @@ pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
 }
 
 /// Runs the test in the work tree, and expects it to exit with `code`.
-async fn expect_test(repository: &Repository, code: i32) -> Result<(), Failure> {
-    typed("sh test.sh")?;
-    let ran = Command::new("sh").arg("test.sh").current_dir(repository.work()).output().await;
-    let ran = ran.map_err(FileError::io("test", repository.work()))?;
-    print_detail("test", &String::from_utf8_lossy(&ran.stdout))?;
-    expect(ran.status.code() == Some(code), format!("exit code {code}"), ran.status)
+async fn expect_test(repository: &DemoRepository, code: i32) -> Result<(), Failure> {
+    print_command("sh test.sh")?;
+    let finished = Command::new("sh").arg("test.sh").current_dir(repository.work()).output().await;
+    let finished = finished.map_err(FileError::io("test", repository.work()))?;
+    print_detail("test", &String::from_utf8_lossy(&finished.stdout))?;
+    expect(finished.status.code() == Some(code), format!("exit code {code}"), finished.status)
 }
 
-impl Story {
+impl WorkerDemo {
     async fn follow_mission(&mut self) -> Result<(), Failure> {
         self.expect_events(&["drafted", "readied", "confirmed", "opened"]).await?;
         print_scene("the first scripted worker reports a rate limit, and its fallback takes over")?;
@@ -134,10 +139,13 @@ impl Story {
     /// may come at any point.
     async fn expect_events(&mut self, mut expected: &[&str]) -> Result<(), Failure> {
         while let [next, later @ ..] = expected {
-            let (at, event) = self.next_event(next).await?;
+            let MissionRecordAt { at, event } = self.next_event(next).await?;
             let text = describe(&event.change);
             print_leaf(at, "MISSION", &format!("m1 {text}"))?;
-            if !matches!(event.change, MissionChange::Assigned(_) | MissionChange::Run { change: RunChange::Cleaned, .. }) {
+            if !matches!(
+                event.change,
+                MissionChange::Assigned(_) | MissionChange::Run { change: RunChange::Cleaned, .. }
+            ) {
                 expect(text == *next, next, &text)?;
                 expected = later;
             }
@@ -146,39 +154,41 @@ impl Story {
         Ok(())
     }
 
-    async fn next_event(&mut self, expected: &str) -> Result<(u64, MissionEventRecord), Failure> {
+    async fn next_event(&mut self, expected: &str) -> Result<MissionRecordAt, Failure> {
         let until = Monotonic::now().plus(EVENT_TIMEOUT);
         while Monotonic::now() < until {
-            if let Some((at, Event::Mission { record: event })) = self.journal.next(POLL_INTERVAL).await? {
-                return Ok((at, *event));
+            if let Some(EventAt { at, event: Event::Mission { record: event } }) =
+                self.journal.next(POLL_INTERVAL).await?
+            {
+                return Ok(MissionRecordAt { at, event: *event });
             }
         }
         Err(missing_in_journal(expected))
     }
 
     /// Expects that the branch is at the commit of the last run, and that every node has exactly one commit marker.
-    async fn expect_one_landing(&self, cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
-        let approved = self.events.iter().rev().find_map(|it| match &it.change {
+    async fn expect_one_landing(&self, cluster: &DemoCluster, repository: &DemoRepository) -> Result<(), Failure> {
+        let approved = self.events.iter().rev().find_map(|event| match &event.change {
             MissionChange::Run { change: RunChange::Delivered { commit }, .. } => Some(hex::encode(&commit.0)),
             _ => None,
         });
-        let head = repository.head()?.map_or("nothing".to_owned(), |it| it.to_string());
-        expect(approved.as_ref() == Some(&head), "main at the approved commit", &head)?;
-        held(&format!("main is at {}, the commit that was checked and approved", short(head)))?;
+        let tip = repository.tip()?.map_or("nothing".to_owned(), |it| it.to_string());
+        expect(approved.as_ref() == Some(&tip), "main at the approved commit", &tip)?;
+        print_passed(&format!("main is at {}, the commit that was checked and approved", short(tip)))?;
         cluster.wait_for_leaves(self.journal.position()).await?;
         for name in cluster.nodes()? {
             let leaves = read_all_leaves(&cluster.node(&name)?).await?;
-            let count = leaves.iter().filter(|(it, _)| matches!(it, Event::Committed { .. })).count();
+            let count = leaves.iter().filter(|leaf| matches!(leaf.event, Event::Committed { .. })).count();
             expect(count == 1, format!("one COMMIT on {name}"), count)?;
         }
-        held("three runs led to exactly one landing, in every node's journal")
+        print_passed("three runs led to exactly one landing, in every node's journal")
     }
 
     /// Expects that a person answered only once, for the confirmation, and that every started run was cleaned up.
     fn expect_no_help_and_no_leftovers(&self) -> Result<(), Failure> {
-        let answers = self.events.iter().filter(|it| matches!(it.basis, MissionBasis::Answer(_))).count();
+        let answers = self.events.iter().filter(|event| matches!(event.basis, MissionBasis::Answer(_))).count();
         expect(answers == 1, "one answer of a person", answers)?;
-        held("the confirmation was the only answer of a person")?;
+        print_passed("the confirmation was the only answer of a person")?;
         let mut uncleaned = BTreeSet::new();
         for event in &self.events {
             match &event.change {
@@ -188,7 +198,7 @@ impl Story {
             };
         }
         expect(uncleaned.is_empty(), "no uncleaned run", uncleaned.len())?;
-        held("the workers reported each checkout and its processes gone, before the mission completed")
+        print_passed("the workers reported each checkout and its processes gone, before the mission completed")
     }
 }
 
@@ -196,7 +206,7 @@ fn describe(change: &MissionChange) -> String {
     let word = change.word();
     match change {
         MissionChange::Assigned(agent) => format!("{word} to {agent}"),
-        MissionChange::Run { change: RunChange::Dispatched(it), .. } => format!("{word} to {}", it.worker),
+        MissionChange::Run { change: RunChange::Dispatched(run), .. } => format!("{word} to {}", run.worker),
         MissionChange::Run { change: RunChange::Approved(reviewer), .. } => format!("{word} by {reviewer}"),
         MissionChange::Run { change: RunChange::Ended { end, .. }, .. } => format!("{word}: {end}"),
         MissionChange::Closed(packet) => format!("{word}: {}", packet.disposition),

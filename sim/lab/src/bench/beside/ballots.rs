@@ -31,13 +31,13 @@ use redlatch_terminal::Common;
 use redlatch_terminal::output::note;
 use redlatch_types::policy::RequiredSigners;
 
-use super::rows::{Target, row};
-use super::stop::{HELD, YIELDING, YIELDING_NICENESS, first_times};
+use super::rows::{RatioTarget, row};
+use super::stop::{HOLD_STORED, LOW_PRIORITY_PROCESSES, LOW_PRIORITY_STEPS, first_times};
 use super::until_witnessed;
 use crate::bench::append::{self, AppendClient};
-use crate::bench::load::Operation;
-use crate::bench::log::{self, Clock};
-use crate::bench::organism::Organism;
+use crate::bench::load::LoadOperation;
+use crate::bench::log::{self, ExactWallClock};
+use crate::bench::organism::BenchOrganism;
 use crate::bench::red::{self, RedClient};
 use crate::bench::{median, ms};
 
@@ -46,43 +46,50 @@ const BALLOTS: u16 = 32;
 /// The maximum number of simultaneous requests for verdicts. The sentinel accepts no more on one connection.
 const CALLS_MAX: u16 = 64;
 /// How many orders are measured beside ballots, and how many on an idle sentinel.
-const ROUNDS: usize = 15;
+const SAMPLES: usize = 15;
 /// The maximum number of orders beside ballots, including the ignored ones. Together with the orders to the idle
 /// sentinel, this stays below the number of REDs that one run may raise.
 const TRIES_MAX: usize = 60;
 /// The sentinel's log record of a stored verdict.
-const JUDGED: &str = " judged ";
+const VERDICT_RECORD: &str = " judged ";
 
 type Sentinel = client_type!(SentinelClient);
 
 /// The parties that send orders and ballots.
-struct Callers<'a> {
-    organism: &'a Organism,
-    own: Common,
+struct SentinelCallers<'a> {
+    organism: &'a BenchOrganism,
+    organism_options: Common,
     officer: RedClient,
     node: Sentinel,
-    clock: Clock,
+    clock: ExactWallClock,
+}
+
+struct TimedOrder {
+    /// From the order to the HOLD.
+    time: Duration,
+    /// How many ballots were still waiting when the order was sent.
+    waiting: u16,
 }
 
 pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
-    let organism = Organism::start().await?;
-    organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
-    let own = organism.common(common);
-    let mut callers = Callers {
-        officer: red::clients(&own, 1).await?.pop().ok_or_else(|| failed("no officer"))?,
-        node: as_node(organism.folder(), &own.client("operator")?)?,
-        clock: Clock::new(),
+    let organism = BenchOrganism::start().await?;
+    organism.lower_priority(&LOW_PRIORITY_PROCESSES, LOW_PRIORITY_STEPS)?;
+    let organism_options = organism.common(common);
+    let mut callers = SentinelCallers {
+        officer: red::clients(&organism_options, 1).await?.pop().ok_or_else(|| failed("no officer"))?,
+        node: as_node(organism.folder(), &organism_options.client("operator")?)?,
+        clock: ExactWallClock::new(),
         organism: &organism,
-        own,
+        organism_options,
     };
     // The first order only opens the connections.
-    callers.order_beside(1).await?;
+    callers.order_beside_ballots(1).await?;
     let mut idle = Vec::new();
     let mut busy = Vec::new();
     // Ask for one extra verdict, because the order is sent only after the sentinel has answered the first call.
     let mut calls = BALLOTS + 1;
     for _ in 0..TRIES_MAX {
-        let (time, waiting) = callers.order_beside(calls).await?;
+        let TimedOrder { time, waiting } = callers.order_beside_ballots(calls).await?;
         if waiting < BALLOTS {
             // Too few ballots were still waiting, so ignore this order, and ask for more verdicts next time.
             calls = CALLS_MAX.min(calls + BALLOTS - waiting);
@@ -90,30 +97,29 @@ pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
         }
         busy.push(time);
         idle.push(callers.order_when_idle().await?);
-        if busy.len() == ROUNDS {
+        if busy.len() == SAMPLES {
             note(&format!("the last order followed {calls} calls, of which {waiting} still waited"));
             let measure = format!("officer's order to HOLD beside {BALLOTS} ballots, p50");
-            return Ok(vec![row(measure, " ms", ms(median(busy)), (ms(median(idle)), "idle"), Target::AtMost(2.0))]);
+            return Ok(vec![row(measure, " ms", ms(median(busy)), ms(median(idle)), "idle", RatioTarget::AtMost(2.0))]);
         }
     }
     let text = format!("{BALLOTS} ballots waited at only {} of {TRIES_MAX} orders", busy.len());
     Err(failed(text).hint("run the benchmark on a quiet machine, in a folder on a real disk"))
 }
 
-impl Callers<'_> {
+impl SentinelCallers<'_> {
     async fn order_when_idle(&mut self) -> Result<Duration, Failure> {
-        until_witnessed(&self.own).await?;
+        until_witnessed(&self.organism_options).await?;
         let sent = self.clock.now();
         let red = self.officer.raise().await.map_err(failed)?;
         self.time_to_hold(red.0, sent).await
     }
 
-    /// Asks for `calls` verdicts at once, and sends an order when the first verdict arrives. Returns the time from the
-    /// order to the HOLD, and how many ballots were still waiting when the order was sent.
-    async fn order_beside(&mut self, calls: u16) -> Result<(Duration, u16), Failure> {
-        let mut agents = append::clients(&self.own, calls).await?;
-        let receipts = freeze_receipts(&self.own.client("operator")?, &mut agents).await?;
-        until_witnessed(&self.own).await?;
+    /// Asks for `calls` verdicts at once, and sends an order when the first verdict arrives.
+    async fn order_beside_ballots(&mut self, calls: u16) -> Result<TimedOrder, Failure> {
+        let mut agents = append::clients(&self.organism_options, calls).await?;
+        let receipts = freeze_receipts(&self.organism_options.client("operator")?, &mut agents).await?;
+        until_witnessed(&self.organism_options).await?;
         let ask = |freeze_receipt| {
             let mut node = self.node.clone();
             async move { node.evaluate(v1::EvaluateRequest { freeze_receipt }).await.map(drop).map_err(failed) }
@@ -127,13 +133,13 @@ impl Callers<'_> {
         for agent in &mut agents {
             agent.finish().await;
         }
-        Ok((time, judged_after(&self.organism.log("sentinel"), sent)))
+        Ok(TimedOrder { time, waiting: judged_after(&self.organism.log("sentinel"), sent) })
     }
 
     /// Returns the time from `sent` until the actuator has stored the HOLD for the RED with the number `red`.
     async fn time_to_hold(&self, red: u64, sent: Duration) -> Result<Duration, Failure> {
-        red::until_complete(&self.own).await?;
-        let held = first_times(&self.organism.log("actuator"), HELD);
+        red::until_complete(&self.organism_options).await?;
+        let held = first_times(&self.organism.log("actuator"), HOLD_STORED);
         // One log record of the actuator may cover several REDs, so take the first record at or after this number.
         let (_, held_at) = held.range(red..).next().ok_or_else(|| failed("the actuator's log shows no HOLD"))?;
         Ok(held_at.saturating_sub(sent))
@@ -169,7 +175,7 @@ fn as_node(organism: &Path, client: &Client) -> Result<Sentinel, Failure> {
 
 /// How many verdicts the sentinel has stored after this time.
 fn judged_after(log: &str, time: Duration) -> u16 {
-    let later = log::records(log, JUDGED).filter(|it| it.time().is_some_and(|at| at > time));
+    let later = log::records(log, VERDICT_RECORD).filter(|record| record.time().is_some_and(|at| at > time));
     u16::try_from(later.count()).unwrap_or(u16::MAX)
 }
 

@@ -20,9 +20,9 @@ use redlatch_terminal::output::note;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::rows::{Target, figure, row};
+use super::rows::{RatioTarget, row, row_without_ratio};
 use super::{DECIDING_CLIENTS, POLL_INTERVAL, until_witnessed};
-use crate::bench::decide::candidate::{commits, tool};
+use crate::bench::decide::candidate::{create_two_commits, tool};
 use crate::bench::load::{self, Load};
 use crate::bench::organism::{READY_TIMEOUT, temporary_folder};
 use crate::bench::{decide, usage};
@@ -44,14 +44,22 @@ pub(super) fn earlier_tool(folder: &Path) -> Result<PathBuf, Failure> {
 
 /// The processor time of a decision, and the peak memory of the services while they decide.
 pub(super) async fn decision_rows(earlier: Option<&Path>) -> Result<[ComparedRow; 2], Failure> {
-    let (time, memory) = decisions(&tool()?).await?;
-    let (earlier_time, earlier_memory) = match earlier {
-        Some(earlier) => Some(decisions(earlier).await?).unzip(),
-        None => (None, None),
+    let current = decision_cost(&tool()?).await?;
+    let earlier = match earlier {
+        Some(earlier) => Some(decision_cost(earlier).await?),
+        None => None,
     };
+    let earlier_time = earlier.map(|it| it.cpu_ms);
+    let earlier_memory = earlier.map(|it| it.peak_mebibytes);
     Ok([
-        over_earlier("processor time of a decision", " ms", time, earlier_time, 0.85),
-        over_earlier("peak memory of the services, decisions", " MiB", memory, earlier_memory, 1.1),
+        row_against_earlier("processor time of a decision", " ms", current.cpu_ms, earlier_time, 0.85),
+        row_against_earlier(
+            "peak memory of the services, decisions",
+            " MiB",
+            current.peak_mebibytes,
+            earlier_memory,
+            1.1,
+        ),
     ])
 }
 
@@ -66,21 +74,27 @@ pub(super) async fn idle_row(earlier: Option<&Path>) -> Result<ComparedRow, Fail
         }
         None => (idle_percent(&current).await, None),
     };
-    Ok(over_earlier("idle processor time of all services", " % of a core", percent, earlier_percent, 0.33))
+    Ok(row_against_earlier("idle processor time of all services", " % of a core", percent, earlier_percent, 0.33))
 }
 
 /// Returns a row whose target is that `current` is at most `bound` times the value of the earlier build. Without an
 /// earlier build, the row has no ratio.
-fn over_earlier(measure: &str, unit: &str, current: f64, earlier: Option<f64>, bound: f64) -> ComparedRow {
+fn row_against_earlier(measure: &str, unit: &str, current: f64, earlier: Option<f64>, bound: f64) -> ComparedRow {
     match earlier {
-        Some(earlier) => row(measure, unit, current, (earlier, "earlier build"), Target::AtMost(bound)),
-        None => figure(measure, unit, current, Target::AtMost(bound)),
+        Some(earlier) => row(measure, unit, current, earlier, "earlier build", RatioTarget::AtMost(bound)),
+        None => row_without_ratio(measure, unit, current, RatioTarget::AtMost(bound)),
     }
 }
 
-/// Returns the milliseconds of processor time for each decision, and the peak memory in MiB.
-async fn decisions(tool: &Path) -> Result<(f64, f64), Failure> {
-    let services = Services::start(tool, temporary_folder()?, &[]).await?;
+#[derive(Clone, Copy)]
+struct DecisionCost {
+    /// For each decision.
+    cpu_ms: f64,
+    peak_mebibytes: f64,
+}
+
+async fn decision_cost(tool: &Path) -> Result<DecisionCost, Failure> {
+    let services = DevServices::start(tool, temporary_folder()?, &[]).await?;
     let organism_options = Common::of_folder(&services.folder);
     let clients = decide::clients(&organism_options, DECIDING.clients).await?;
     until_witnessed(&organism_options).await?;
@@ -93,20 +107,20 @@ async fn decisions(tool: &Path) -> Result<(f64, f64), Failure> {
         return Err(Failure::new(ExitCode::Unavailable, text).hint("run the benchmark again on a quiet machine"));
     }
     let count = measured.per_second() * measured.seconds;
-    Ok((seconds * 1_000.0 / count, usage::peak_mebibytes(&services.processes())))
+    Ok(DecisionCost { cpu_ms: seconds * 1_000.0 / count, peak_mebibytes: usage::peak_mebibytes(&services.processes()) })
 }
 
-async fn start_idle(tool: &Path) -> Result<Services, Failure> {
+async fn start_idle(tool: &Path) -> Result<DevServices, Failure> {
     let temporary = temporary_folder()?;
     let source = temporary.path().join("source");
     file::create_private_folder(&source)?;
-    commits(&source)?;
+    create_two_commits(&source)?;
     let options = ["--repo".as_ref(), source.as_os_str(), "--check".as_ref(), "echo ok".as_ref()];
-    Services::start(tool, temporary, &options).await
+    DevServices::start(tool, temporary, &options).await
 }
 
 /// Measures the processor time that the idle services use, in percent of one core.
-async fn idle_percent(services: &Services) -> f64 {
+async fn idle_percent(services: &DevServices) -> f64 {
     world::sleep(SETTLE_TIME).await;
     let before = services.cpu_seconds();
     let begun = Monotonic::now();
@@ -115,21 +129,21 @@ async fn idle_percent(services: &Services) -> f64 {
 }
 
 /// A running `redlatch dev`. Dropping it stops and deletes its organism.
-struct Services {
+struct DevServices {
     dev: Child,
     folder: PathBuf,
     _temporary: TempDir,
 }
 
-impl Services {
-    async fn start(tool: &Path, temporary: TempDir, options: &[&OsStr]) -> Result<Services, Failure> {
+impl DevServices {
+    async fn start(tool: &Path, temporary: TempDir, options: &[&OsStr]) -> Result<DevServices, Failure> {
         let folder = temporary.path().join("organism");
         note(&format!("starting an organism of {} in {}", tool.display(), folder.display()));
         let mut command = Command::new(tool);
         command.arg("dev").arg(&folder).args(options).current_dir(temporary.path());
         command.env("XDG_STATE_HOME", temporary.path());
         let dev = Child::start("dev", command, temporary.path())?;
-        let mut services = Services { dev, folder, _temporary: temporary };
+        let mut services = DevServices { dev, folder, _temporary: temporary };
         let _waiting = waiting_for("redlatch dev");
         let begun = Monotonic::now();
         while !services.is_ready() {
@@ -159,7 +173,7 @@ impl Services {
     }
 }
 
-impl Drop for Services {
+impl Drop for DevServices {
     fn drop(&mut self) {
         dev::stop_now(vec![&mut self.dev]);
     }
@@ -171,9 +185,9 @@ mod tests {
 
     #[test]
     fn a_cost_has_a_ratio_only_with_an_earlier_build() {
-        let compared = over_earlier("time", " ms", 2.0, Some(4.0), 0.85);
+        let compared = row_against_earlier("time", " ms", 2.0, Some(4.0), 0.85);
         assert_eq!((compared.ratio, compared.met), (Some(0.5), Some(true)));
-        let alone = over_earlier("time", " ms", 2.0, None, 0.85);
+        let alone = row_against_earlier("time", " ms", 2.0, None, 0.85);
         assert_eq!((alone.measured, alone.reference, alone.ratio, alone.met), (Some(2.0), None, None, None));
     }
 

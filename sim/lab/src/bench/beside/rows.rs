@@ -1,49 +1,49 @@
 //! Builds the rows of a benchmark's result, and formats them as a table or a chart.
 //!
-//! A *row* has a measured value, usually a reference value, and the ratio of the two. Its *target* is a bound for that
-//! ratio. The rows about appends are computed from the *turns* (`ComparedRun`), the short measurements in which
-//! redlatch and etcd alternate. In a turn with `all_awake`, all of redlatch's processes run, and not only the nodes.
+//! The rows about appends come from the turns (`ComparedRun`) in which redlatch and etcd alternate. In a turn with
+//! `all_awake`, all of redlatch's processes run, and not only the nodes.
 
-use redlatch_client::answer::{ComparedRow, ComparedRun, BenchComparison};
+use redlatch_client::answer::{BenchComparison, ComparedRow, ComparedRun};
 use redlatch_terminal::output;
 
 use super::{CLIENTS, ETCD, REDLATCH};
+use crate::bench::svg::ChartPoint;
 use crate::bench::{load, number, svg, usage};
 
 /// The targets for the ratio of redlatch's appends per second to etcd's, one for each of [`CLIENTS`].
-const RATE_TARGETS: [Target; 3] = [Target::Open, Target::AtLeast(0.9), Target::AtLeast(0.9)];
+const RATE_TARGETS: [RatioTarget; 3] = [RatioTarget::Unbounded, RatioTarget::AtLeast(0.9), RatioTarget::AtLeast(0.9)];
 /// The fraction of that ratio that must remain when the verifiers, the sentinel and the actuator run too.
 const AWAKE_TARGET: f64 = 0.8;
 /// The target of `bench growth --count`: how much longer it may take to bring a stored count of cases up to date on a
 /// long journal than on a short journal.
-pub(in crate::bench) const COUNT_TARGET: Target = Target::AtMost(1.5);
+pub(in crate::bench) const COUNT_TARGET: RatioTarget = RatioTarget::AtMost(1.5);
 /// The measures that the chart shows.
 const RATE: &str = "appends per second";
 const LATENCY: &str = "latency p50";
 
-/// The bound of a ratio.
+/// The bound for the ratio of a measured value to its reference value.
 #[derive(Clone, Copy)]
-pub(in crate::bench) enum Target {
+pub(in crate::bench) enum RatioTarget {
     AtLeast(f64),
     AtMost(f64),
-    /// There is no bound. The ratio is only shown.
-    Open,
+    /// The ratio is only shown.
+    Unbounded,
 }
 
-impl Target {
+impl RatioTarget {
     fn text(self) -> String {
         match self {
-            Target::AtLeast(bound) => format!("≥ {bound}"),
-            Target::AtMost(bound) => format!("≤ {bound}"),
-            Target::Open => String::new(),
+            RatioTarget::AtLeast(bound) => format!("≥ {bound}"),
+            RatioTarget::AtMost(bound) => format!("≤ {bound}"),
+            RatioTarget::Unbounded => String::new(),
         }
     }
 
     fn is_met(self, ratio: f64) -> Option<bool> {
         match self {
-            Target::AtLeast(bound) => Some(ratio >= bound),
-            Target::AtMost(bound) => Some(ratio <= bound),
-            Target::Open => None,
+            RatioTarget::AtLeast(bound) => Some(ratio >= bound),
+            RatioTarget::AtMost(bound) => Some(ratio <= bound),
+            RatioTarget::Unbounded => None,
         }
     }
 }
@@ -53,8 +53,9 @@ pub(in crate::bench) fn row(
     measure: impl Into<String>,
     unit: &str,
     measured: f64,
-    (reference, reference_name): (f64, &str),
-    target: Target,
+    reference: f64,
+    reference_name: &str,
+    target: RatioTarget,
 ) -> ComparedRow {
     // A latency of 0 means that no operation succeeded. Such a row gets no ratio, so it cannot meet its target.
     let ratio = (measured > 0.0 && reference > 0.0).then(|| measured / reference);
@@ -72,14 +73,18 @@ pub(in crate::bench) fn row(
     }
 }
 
-/// Builds a row that has only a measured value, and no reference or ratio.
-pub(super) fn figure(measure: &str, unit: &str, measured: f64, target: Target) -> ComparedRow {
-    ComparedRow { reference: None, ..row(measure, unit, measured, (0.0, ""), target) }
+pub(super) fn row_without_ratio(measure: &str, unit: &str, measured: f64, target: RatioTarget) -> ComparedRow {
+    ComparedRow { reference: None, ..row(measure, unit, measured, 0.0, "", target) }
 }
 
 /// The peak memory of these processes so far. `load` says what work they have done, for the title of the row.
 pub(in crate::bench) fn peak_memory(load: &str, pids: &[u32]) -> ComparedRow {
-    figure(&format!("peak memory of the services, {load}"), " MiB", usage::peak_mebibytes(pids), Target::Open)
+    row_without_ratio(
+        &format!("peak memory of the services, {load}"),
+        " MiB",
+        usage::peak_mebibytes(pids),
+        RatioTarget::Unbounded,
+    )
 }
 
 /// Combines the tables of an odd number of runs. Each row of the result is taken from the run in which that row has its
@@ -98,7 +103,7 @@ fn median(mut rows: Vec<ComparedRow>) -> Option<ComparedRow> {
     if rows.iter().any(|it| it.ratio.is_none()) {
         rows.retain(|it| it.ratio.is_none());
     }
-    let value = |it: &ComparedRow| it.ratio.or(it.measured).unwrap_or_default();
+    let value = |row: &ComparedRow| row.ratio.or(row.measured).unwrap_or_default();
     rows.sort_by(|a, b| value(a).total_cmp(&value(b)));
     let count = rows.len();
     let ratios = rows.iter().filter_map(|it| it.ratio).filter(|_| count > 1).collect();
@@ -107,15 +112,17 @@ fn median(mut rows: Vec<ComparedRow>) -> Option<ComparedRow> {
 
 /// Draws throughput against latency: the values of the table as lines, and each turn as a dot.
 pub(super) fn chart(comparison: &BenchComparison) -> String {
-    let marks = CLIENTS.map(number_of_clients);
+    let labels = CLIENTS.map(number_of_clients);
     let series = |name: &'static str, value: fn(&ComparedRow) -> Option<f64>| {
         let cell = |measure: String| comparison.rows.iter().find(|it| it.measure == measure).and_then(value);
-        let point = |mark| cell(format!("{RATE}, {mark}")).zip(cell(format!("{LATENCY}, {mark}")));
-        let turns = comparison.runs.iter().filter(|it| it.system == name && !it.all_awake);
-        let samples = turns.map(|it| (it.operations_per_second, it.p50_ms)).collect();
-        svg::Series { name, points: marks.iter().map_while(point).collect(), samples }
+        let point = |label| {
+            Some(ChartPoint { rate: cell(format!("{RATE}, {label}"))?, ms: cell(format!("{LATENCY}, {label}"))? })
+        };
+        let turns = comparison.runs.iter().filter(|turn| turn.system == name && !turn.all_awake);
+        let samples = turns.map(|turn| ChartPoint { rate: turn.operations_per_second, ms: turn.p50_ms }).collect();
+        svg::ChartSeries { name, points: labels.iter().map_while(point).collect(), samples }
     };
-    svg::throughput_and_latency(&marks, &[series(REDLATCH, |it| it.measured), series(ETCD, |it| it.reference)])
+    svg::throughput_and_latency(&labels, &[series(REDLATCH, |it| it.measured), series(ETCD, |it| it.reference)])
 }
 
 /// The rows about appends, from the runs of both systems.
@@ -124,16 +131,16 @@ pub(super) fn beside_etcd(runs: &[ComparedRun]) -> Vec<ComparedRow> {
     let mut rows = Vec::new();
     for (clients, target) in CLIENTS.into_iter().zip(RATE_TARGETS) {
         let measure = format!("{RATE}, {}", number_of_clients(clients));
-        rows.push(compared(runs, clients, measure, "/s", rate, target));
+        rows.push(row_against_etcd(runs, clients, measure, "/s", rate, target));
     }
     for clients in CLIENTS {
         let measure = format!("{LATENCY}, {}", number_of_clients(clients));
-        rows.push(compared(runs, clients, measure, " ms", |it| it.p50_ms, Target::Open));
+        rows.push(row_against_etcd(runs, clients, measure, " ms", |it| it.p50_ms, RatioTarget::Unbounded));
     }
     for clients in CLIENTS {
         let measure = format!("appends per CPU second, {}", number_of_clients(clients));
         let rate = |it: &ComparedRun| it.operations_per_cpu_second;
-        rows.push(compared(runs, clients, measure, "", rate, Target::Open));
+        rows.push(row_against_etcd(runs, clients, measure, "", rate, RatioTarget::Unbounded));
     }
     if !runs.iter().any(|it| it.all_awake) {
         return rows;
@@ -147,8 +154,9 @@ pub(super) fn beside_etcd(runs: &[ComparedRun]) -> Vec<ComparedRow> {
             format!("all processes awake, {}", number_of_clients(clients)),
             " × etcd",
             ratio(true),
-            (ratio(false), "only the journal"),
-            Target::AtLeast(AWAKE_TARGET),
+            ratio(false),
+            "only the journal",
+            RatioTarget::AtLeast(AWAKE_TARGET),
         ));
     }
     rows
@@ -162,22 +170,23 @@ fn number_of_clients(clients: u16) -> String {
 }
 
 /// Builds a row that compares `value` of both systems, from the turns in which only redlatch's nodes were running.
-fn compared(
+fn row_against_etcd(
     runs: &[ComparedRun],
     clients: u16,
     measure: String,
     unit: &str,
     value: fn(&ComparedRun) -> f64,
-    target: Target,
+    target: RatioTarget,
 ) -> ComparedRow {
     let all_awake = false;
     let mean_of = |system| mean(runs, system, all_awake, clients, value);
-    row(measure, unit, mean_of(REDLATCH), (mean_of(ETCD), ETCD), target)
+    row(measure, unit, mean_of(REDLATCH), mean_of(ETCD), ETCD, target)
 }
 
 /// The mean of `value` over the turns that match `system`, `all_awake` and `clients`. Returns 0 if no turn matches.
 fn mean(runs: &[ComparedRun], system: &str, all_awake: bool, clients: u16, value: fn(&ComparedRun) -> f64) -> f64 {
-    let matching = runs.iter().filter(|it| it.system == system && it.all_awake == all_awake && it.clients == clients);
+    let matching =
+        runs.iter().filter(|turn| turn.system == system && turn.all_awake == all_awake && turn.clients == clients);
     let (count, sum) = matching.fold((0.0, 0.0), |(count, sum), it| (count + 1.0, sum + value(it)));
     sum / f64::max(count, 1.0)
 }
@@ -205,16 +214,16 @@ pub(super) fn text(comparison: &BenchComparison) -> String {
         text.push_str("\nThis is one run. A target counts as met only by the median of three: add --median.\n");
     }
     for run in comparison.runs.iter().filter(|it| !it.errors.is_empty()) {
-        let place = format!("{}, {}", run.system, number_of_clients(run.clients));
+        let turn = format!("{}, {}", run.system, number_of_clients(run.clients));
         let errors = load::error_text(&run.errors);
-        text.push_str(&output::lines(&[("errors", format!("{place}: {errors}"))]));
+        text.push_str(&output::lines(&[("errors", format!("{turn}: {errors}"))]));
     }
     text
 }
 
 fn cells(row: &ComparedRow) -> Vec<String> {
     let value = |value: Option<f64>| value.map(|it| number(it) + &row.unit);
-    let reference = value(row.reference).map(|it| format!("{it} ({})", row.reference_name));
+    let reference = value(row.reference).map(|text| format!("{text} ({})", row.reference_name));
     let met = row.met.map(|met| if met { "yes" } else { "no" });
     let range = match row.ratios[..] {
         [lowest, .., highest] => format!(" ({lowest:.2} to {highest:.2})"),
@@ -278,7 +287,7 @@ mod tests {
     #[test]
     fn only_the_median_of_complete_runs_meets_a_target() {
         let shown = |runs: [(f64, f64); 3]| {
-            let tables = runs.map(|(own, etcd)| vec![row("rate", "", own, (etcd, ETCD), Target::AtLeast(1.3))]);
+            let tables = runs.map(|(own, etcd)| vec![row("rate", "", own, etcd, ETCD, RatioTarget::AtLeast(1.3))]);
             cells(&medians(tables.into())[0])[1..].join("|")
         };
         assert_eq!(shown([(6.0, 2.0), (4.0, 4.0), (2.4, 2.0)]), "2.40|2.00 (etcd)|1.20 (1.00 to 3.00)|≥ 1.3|no");

@@ -1,8 +1,8 @@
 //! The part `red` of `redlatch bench --beside`: measures how much load on the journal delays a RED.
 //!
-//! The part makes three *runs* of REDs: on an idle journal, on a *saturated* journal (clients append as fast as they
-//! can), and at half of the highest load. It compares the loaded runs with the idle run. It also compares the saturated
-//! run with *bare syncs*: calls of `fdatasync` on a plain file, which show the delays of the disk itself.
+//! The part raises REDs on an idle journal, while clients append as fast as they can, and at half of that load. It
+//! compares the loaded runs with the idle run. It also compares the saturated run with calls of `fdatasync` on a plain
+//! file, which show the delays of the disk itself.
 //!
 //! ```text
 //!   officer signs ─▶ sentinel signs ─┬─▶ a node has latched ─▶ a client has read the latch
@@ -26,10 +26,10 @@ use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
 use redlatch_terminal::{Common, output};
 
-use super::rows::{Target, figure, row};
+use super::rows::{RatioTarget, row, row_without_ratio};
 use super::{CLIENTS, POLL_INTERVAL, closed_loop};
-use crate::bench::load::{self, Load, Measured};
-use crate::bench::organism::Organism;
+use crate::bench::load::{self, Load, LoadResult};
+use crate::bench::organism::BenchOrganism;
 use crate::bench::{append, log, median, ms, red};
 
 /// REDs per second. All three runs together raise fewer REDs than an organism allows. Each run measures at most 56
@@ -43,7 +43,7 @@ const HALF_LOAD_S: u32 = 6;
 /// How long the actuator may take to store the last RED of a run.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How many bytes are appended to the file before each bare sync. This is about the size of a RED.
+/// How many bytes are appended to the file before each timed sync. This is about the size of a RED.
 const SYNC_BYTES: usize = 512;
 
 /// Seconds that the clients of the load get to connect.
@@ -51,42 +51,60 @@ const LOAD_START_S: u32 = 3;
 
 /// The processes that yield the processor to sentinel and actuator, and by how many steps of niceness. Ten steps give
 /// about the ratio that `CPUWeight` has in the systemd units.
-pub(super) const YIELDING: [&str; 7] = ["n1", "n2", "n3", "v1", "v2", "v3", "v4"];
-pub(super) const YIELDING_NICENESS: i32 = 10;
+pub(super) const LOW_PRIORITY_PROCESSES: [&str; 7] = ["n1", "n2", "n3", "v1", "v2", "v3", "v4"];
+pub(super) const LOW_PRIORITY_STEPS: i32 = 10;
 
 /// Niceness of the clients that saturate the journal. Their priority is the lowest, because real clients run on other
 /// machines and take no processor time from the services.
 const LOAD_NICENESS: i32 = 19;
 
-/// How to find each step of a RED in a log: the message of the record, and the field that holds the RED's number.
-const SIGNED: (&str, &str) = ("RED raised by a signed order", "outbox_epoch");
-const LATCHED: (&str, &str) = ("RED latched", "outbox_epoch");
-pub(super) const HELD: (&str, &str) = ("RED held and stored", "acknowledged_outbox_epoch");
+/// How to find one step of a RED in a log.
+#[derive(Clone, Copy)]
+pub(super) struct StepRecord {
+    message: &'static str,
+    /// The field that has the RED's number.
+    number_field: &'static str,
+}
+
+const SIGNED: StepRecord = StepRecord { message: "RED raised by a signed order", number_field: "outbox_epoch" };
+const LATCHED: StepRecord = StepRecord { message: "RED latched", number_field: "outbox_epoch" };
+pub(super) const HOLD_STORED: StepRecord =
+    StepRecord { message: "RED held and stored", number_field: "acknowledged_outbox_epoch" };
 
 /// The times of the REDs of one run.
-struct Stops {
+struct RedTimes {
     /// From the officer's signature until a client has read the latch.
-    read: Measured,
+    to_client: LoadResult,
     /// From the sentinel's signature to the first node's latch.
-    latched: Vec<Duration>,
+    to_latch: Vec<Duration>,
     /// From the sentinel's signature to the stored HOLD.
-    held: Vec<Duration>,
-    /// The times of the bare syncs during this run, one for each RED.
-    synced: Vec<Duration>,
+    to_hold: Vec<Duration>,
+    /// The times of `fdatasync` on a plain file during this run, one for each RED.
+    disk_syncs: Vec<Duration>,
+}
+
+struct RunUnderLoad {
+    reds: RedTimes,
+    appends_per_second: f64,
 }
 
 pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
-    let organism = &Organism::start().await?;
+    let organism = &BenchOrganism::start().await?;
     let organism_options = &organism.common(common);
-    organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
+    organism.lower_priority(&LOW_PRIORITY_PROCESSES, LOW_PRIORITY_STEPS)?;
     let load = Load { rate: Some(REDS_PER_SECOND.into()), ..closed_loop(8) };
     let idle = raise(organism, organism_options, &load).await?;
     red::until_complete(organism_options).await?;
     let unlimited_rate = None;
-    let (saturated, append_rate) = raise_beside_appends(organism, organism_options, &load, unlimited_rate).await?;
+    let saturated = raise_beside_appends(organism, organism_options, &load, unlimited_rate).await?;
     red::until_complete(organism_options).await?;
-    let mut rows = vec![figure("appends per second beside the REDs", "/s", append_rate, Target::Open)];
-    rows.extend(compare(&saturated, &idle));
+    let mut rows = vec![row_without_ratio(
+        "appends per second beside the REDs",
+        "/s",
+        saturated.appends_per_second,
+        RatioTarget::Unbounded,
+    )];
+    rows.extend(compare(&saturated.reds, &idle));
 
     // A node pauses its clients during a RED, so the highest load is measured without REDs.
     let (connected, _) = tokio::sync::oneshot::channel();
@@ -94,44 +112,49 @@ pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
         append_at_low_priority(Load { seconds: 4, ..closed_loop(CLIENTS[2]) }, organism_options.clone(), connected);
     let highest = highest.await?.per_second();
     let load = Load { seconds: HALF_LOAD_S, ..load };
-    let (half, append_rate) =
-        raise_beside_appends(organism, organism_options, &load, Some(f64::max(highest / 2.0, 1.0))).await?;
-    rows.push(row("appends per second at half load", "/s", append_rate, (highest, "highest load"), Target::Open));
-    rows.push(compare_half_load(&half, &idle));
+    let half = raise_beside_appends(organism, organism_options, &load, Some(f64::max(highest / 2.0, 1.0))).await?;
+    rows.push(row(
+        "appends per second at half load",
+        "/s",
+        half.appends_per_second,
+        highest,
+        "highest load",
+        RatioTarget::Unbounded,
+    ));
+    rows.push(compare_half_load(&half.reds, &idle));
     Ok(rows)
 }
 
-/// Makes one run of REDs, and times one bare sync for each RED meanwhile.
-async fn raise(organism: &Organism, organism_options: &Common, load: &Load) -> Result<Stops, Failure> {
+/// Makes one run of REDs, and times one sync of a plain file for each RED meanwhile.
+async fn raise(organism: &BenchOrganism, organism_options: &Common, load: &Load) -> Result<RedTimes, Failure> {
     let clients = red::clients(organism_options, load.clients).await?;
     let path = organism.folder().join("bare-syncs");
-    let (read, synced) = tokio::join!(load::run(load, clients, "red"), bare_syncs(&path, load));
-    until_held(organism).await;
-    let read = read?;
-    if !read.errors.is_empty() {
-        output::note(&format!("some REDs were not latched: {}", load::error_text(&read.errors)));
+    let (to_client, disk_syncs) = tokio::join!(load::run(load, clients, "red"), time_disk_syncs(&path, load));
+    until_hold(organism).await;
+    let to_client = to_client?;
+    if !to_client.errors.is_empty() {
+        output::note(&format!("some REDs were not latched: {}", load::error_text(&to_client.errors)));
     }
-    Ok(Stops::of_last_run(organism, read, synced.map_err(FileError::io("sync", &path))?))
+    Ok(RedTimes::of_last_run(organism, to_client, disk_syncs.map_err(FileError::io("sync", &path))?))
 }
 
 /// Waits until the actuator's log shows the HOLD of the last RED. A timeout is not an error here: the log record is
 /// then missing, so the rows about HOLD get no ratio and meet no target.
-async fn until_held(organism: &Organism) {
+async fn until_hold(organism: &BenchOrganism) {
     let last = |name, step| first_times(&organism.log(name), step).into_keys().next_back();
     let begun = Monotonic::now();
-    while last("actuator", HELD) < last("sentinel", SIGNED) && begun.elapsed() < HOLD_TIMEOUT {
+    while last("actuator", HOLD_STORED) < last("sentinel", SIGNED) && begun.elapsed() < HOLD_TIMEOUT {
         world::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Makes one run of REDs while other clients append at `rate`, or as fast as they can if `rate` is `None`. Returns the
-/// times of the REDs, and the appends per second that these clients have reached.
+/// Makes one run of REDs while other clients append at `rate`, or as fast as they can if `rate` is `None`.
 async fn raise_beside_appends(
-    organism: &Organism,
+    organism: &BenchOrganism,
     organism_options: &Common,
     load: &Load,
     rate: Option<f64>,
-) -> Result<(Stops, f64), Failure> {
+) -> Result<RunUnderLoad, Failure> {
     let appending = Load { seconds: load.seconds + LOAD_START_S, rate, ..closed_loop(CLIENTS[2]) };
     let (connected, start) = tokio::sync::oneshot::channel();
     let (appended, raised) =
@@ -139,48 +162,63 @@ async fn raise_beside_appends(
             start.await.ignore("if the load fails before it connects, `appended` has the error");
             raise(organism, organism_options, load).await
         });
-    let per_second = appended?.per_second();
-    Ok((raised?, per_second))
+    let appends_per_second = appended?.per_second();
+    Ok(RunUnderLoad { reds: raised?, appends_per_second })
 }
 
 /// Returns `row` unchanged if all REDs of both runs were latched. Otherwise removes the ratio, and marks the target as
 /// missed. A lost RED has no latency, so it would not show in the times.
-fn fail_if_red_lost(row: ComparedRow, runs: [&Stops; 2]) -> ComparedRow {
-    if runs.iter().all(|it| it.read.errors.is_empty()) {
+fn fail_if_red_lost(row: ComparedRow, runs: [&RedTimes; 2]) -> ComparedRow {
+    if runs.iter().all(|it| it.to_client.errors.is_empty()) {
         return row;
     }
     ComparedRow { ratio: None, met: row.met.map(|_| false), ..row }
 }
 
-fn compare_half_load(half: &Stops, idle: &Stops) -> ComparedRow {
+fn compare_half_load(half: &RedTimes, idle: &RedTimes) -> ComparedRow {
     let measure = "RED signed to latched at a node, half load, p50";
-    let compared = row(measure, " ms", p50(&half.latched), (p50(&idle.latched), "idle"), Target::AtMost(2.0));
+    let compared = row(measure, " ms", p50(&half.to_latch), p50(&idle.to_latch), "idle", RatioTarget::AtMost(2.0));
     fail_if_red_lost(compared, [half, idle])
 }
 
-fn compare(saturated: &Stops, idle: &Stops) -> Vec<ComparedRow> {
+fn compare(saturated: &RedTimes, idle: &RedTimes) -> Vec<ComparedRow> {
     let checked = |row| fail_if_red_lost(row, [saturated, idle]);
-    let compared = |measure: &str, time: fn(&Stops) -> f64, target| {
-        checked(row(measure, " ms", time(saturated), (time(idle), "idle"), target))
+    let compared = |measure: &str, time: fn(&RedTimes) -> f64, target| {
+        checked(row(measure, " ms", time(saturated), time(idle), "idle", target))
     };
     let compared_with_disk = |measure: &str, times: &[Duration], target| {
-        let disk = (longest(&saturated.synced), "longest bare fdatasync");
-        checked(row(measure, " ms", longest(times), disk, target))
+        checked(row(measure, " ms", longest(times), longest(&saturated.disk_syncs), "longest bare fdatasync", target))
     };
     vec![
-        compared("RED signed to latched at a node, saturated, longest", |it| longest(&it.latched), Target::Open),
-        compared("RED signed to latched at a node, saturated, p50", |it| p50(&it.latched), Target::Open),
-        compared("RED signed to latched, journal saturated, longest", |it| it.read.ms(1.0), Target::Open),
-        compared("RED signed to HOLD, saturated, longest", |it| longest(&it.held), Target::Open),
-        compared("RED signed to HOLD, saturated, p50", |it| p50(&it.held), Target::AtMost(1.5)),
-        compared_with_disk("longest RED to latch over the disk, saturated", &saturated.latched, Target::Open),
-        compared_with_disk("longest RED to HOLD over the disk, saturated", &saturated.held, Target::AtMost(2.0)),
+        compared(
+            "RED signed to latched at a node, saturated, longest",
+            |it| longest(&it.to_latch),
+            RatioTarget::Unbounded,
+        ),
+        compared("RED signed to latched at a node, saturated, p50", |it| p50(&it.to_latch), RatioTarget::Unbounded),
+        compared(
+            "RED signed to latched, journal saturated, longest",
+            |it| it.to_client.ms(1.0),
+            RatioTarget::Unbounded,
+        ),
+        compared("RED signed to HOLD, saturated, longest", |it| longest(&it.to_hold), RatioTarget::Unbounded),
+        compared("RED signed to HOLD, saturated, p50", |it| p50(&it.to_hold), RatioTarget::AtMost(1.5)),
+        compared_with_disk(
+            "longest RED to latch over the disk, saturated",
+            &saturated.to_latch,
+            RatioTarget::Unbounded,
+        ),
+        compared_with_disk(
+            "longest RED to HOLD over the disk, saturated",
+            &saturated.to_hold,
+            RatioTarget::AtMost(2.0),
+        ),
     ]
 }
 
 /// Times one `fdatasync` for each RED of the load. Each sync begins midway between two REDs, so that it does not wait
 /// for the syncs that the REDs cause.
-async fn bare_syncs(path: &Path, load: &Load) -> io::Result<Vec<Duration>> {
+async fn time_disk_syncs(path: &Path, load: &Load) -> io::Result<Vec<Duration>> {
     let file = File::create(path)?;
     let begun = Monotonic::now();
     let mut times = Vec::new();
@@ -209,13 +247,13 @@ fn longest(times: &[Duration]) -> f64 {
     times.iter().copied().max().map_or(0.0, ms)
 }
 
-impl Stops {
+impl RedTimes {
     /// Collects the times of the run that has just ended. The times to the latch and to the HOLD come from the logs.
-    /// The logs also contain earlier runs and the warm-up, so only the last REDs are used: as many as `read` has
-    /// measured.
-    fn of_last_run(organism: &Organism, read: Measured, synced: Vec<Duration>) -> Stops {
+    /// The logs also contain earlier runs and the warm-up, so only the last REDs are used: as many as `to_client`
+    /// has measured.
+    fn of_last_run(organism: &BenchOrganism, to_client: LoadResult, disk_syncs: Vec<Duration>) -> RedTimes {
         let signed = first_times(&organism.log("sentinel"), SIGNED);
-        let count = usize::try_from(read.latencies.len()).unwrap_or(usize::MAX);
+        let count = usize::try_from(to_client.latencies.len()).unwrap_or(usize::MAX);
         let since_signed = |log: &str, step| {
             let reached = first_times(log, step);
             // One record of the actuator may cover earlier REDs too.
@@ -227,19 +265,21 @@ impl Stops {
             signed.iter().rev().take(count).map(time).collect::<Option<_>>().unwrap_or_default()
         };
         let nodes = ["n1", "n2", "n3"].map(|it| organism.log(it)).concat();
-        Stops {
-            latched: since_signed(&nodes, LATCHED),
-            held: since_signed(&organism.log("actuator"), HELD),
-            read,
-            synced,
+        RedTimes {
+            to_latch: since_signed(&nodes, LATCHED),
+            to_hold: since_signed(&organism.log("actuator"), HOLD_STORED),
+            to_client,
+            disk_syncs,
         }
     }
 }
 
-/// Maps the number of each RED to the time of the earliest log record of one step, such as `HELD`.
-pub(super) fn first_times(log: &str, (message, field): (&str, &str)) -> BTreeMap<u64, Duration> {
+/// Maps the number of each RED to the time of the earliest log record of one step, such as `HOLD_STORED`.
+pub(super) fn first_times(log: &str, step: StepRecord) -> BTreeMap<u64, Duration> {
     let mut times = BTreeMap::new();
-    for (red, time) in log::records(log, message).filter_map(|it| it.number(field).zip(it.time())) {
+    for (red, time) in
+        log::records(log, step.message).filter_map(|record| record.number(step.number_field).zip(record.time()))
+    {
         let first = times.entry(red).or_insert(time);
         *first = time.min(*first);
     }
@@ -251,7 +291,7 @@ async fn append_at_low_priority(
     load: Load,
     organism_options: Common,
     connected: tokio::sync::oneshot::Sender<()>,
-) -> Result<Measured, Failure> {
+) -> Result<LoadResult, Failure> {
     let failed = |why: String| Failure::new(ExitCode::Error, format!("cannot saturate the journal: {why}"));
     let (sender, measured) = tokio::sync::oneshot::channel();
     let append = move || {
@@ -275,16 +315,21 @@ mod tests {
     #[test]
     fn compares_the_median_with_idle_and_the_longest_with_the_loaded_disk() {
         let stops = |times: [[u64; 3]; 3]| {
-            let [latched, held, synced] = times.map(|it| it.map(Duration::from_secs).to_vec());
+            let [to_latch, to_hold, disk_syncs] = times.map(|it| it.map(Duration::from_secs).to_vec());
             let latencies = hdrhistogram::Histogram::new(3).expect("a precision");
-            Stops { read: Measured { latencies, errors: BTreeMap::new(), seconds: 1.0 }, latched, held, synced }
+            RedTimes {
+                to_client: LoadResult { latencies, errors: BTreeMap::new(), seconds: 1.0 },
+                to_latch,
+                to_hold,
+                disk_syncs,
+            }
         };
         let (mut saturated, idle) = (stops([[4, 4, 30], [1, 1, 5], [1, 1, 10]]), stops([[2; 3], [1; 3], [1; 3]]));
         let judged = Vec::from_iter(compare(&saturated, &idle).iter().filter_map(|it| Some((it.ratio?, it.met))));
         let longest_and_p50 = [(15.0, None), (2.0, None), (5.0, None), (1.0, Some(true))];
         assert_eq!(judged, [&longest_and_p50[..], &[(3.0, None), (0.5, Some(true))]].concat());
         assert_eq!(compare_half_load(&saturated, &idle).met, Some(true));
-        saturated.read.errors.insert("not_latched".to_owned(), 1.into());
+        saturated.to_client.errors.insert("not_latched".to_owned(), 1.into());
         assert!(compare(&saturated, &idle).iter().all(|it| it.ratio.is_none() && it.met != Some(true)));
         assert_eq!(compare_half_load(&saturated, &idle).met, Some(false));
     }

@@ -1,5 +1,5 @@
 //! Prepares a real commit that the verifiers approve, for the benchmarks of decisions and landings. The commit is in
-//! the *gated repository* (the repository that the git gate protects), with a gate receipt of a passed check.
+//! the gated repository, with a gate receipt of a passed check.
 //!
 //! ```text
 //!   commit ─▶ gate attest ─▶ receipt ─▶ land ─▶ gated repository: commit, receipt, first new branch
@@ -29,7 +29,7 @@ const PRECISE_CODES: [ExitCode; 4] =
     [ExitCode::Usage, ExitCode::Refused, ExitCode::Unavailable, ExitCode::Indeterminate];
 
 /// A commit that can be landed on any new branch.
-pub(in crate::bench) struct Candidate {
+pub(in crate::bench) struct BenchCandidate {
     organism: PathBuf,
     repository: Name,
     parent: ObjectId,
@@ -38,7 +38,7 @@ pub(in crate::bench) struct Candidate {
     folder: TempDir,
 }
 
-impl Candidate {
+impl BenchCandidate {
     /// Creates the commit and its receipt, and lands the commit on a first branch. If the organism has no repository
     /// yet, also creates the repository and installs its git gate.
     ///
@@ -48,7 +48,7 @@ impl Candidate {
         common: &Common,
         client: &Client,
         signer: &SubjectSigner,
-    ) -> Result<Candidate, Failure> {
+    ) -> Result<BenchCandidate, Failure> {
         let organism = development_folder(common, client)?;
         let repository = signer.subject.scopes.first().cloned();
         let repository = repository.ok_or_else(|| signer.no_repository())?;
@@ -58,8 +58,8 @@ impl Candidate {
         })?;
         let source = folder.path().join("source");
         file::create_private_folder(&source)?;
-        let (parent, commit) = commits(&source)?;
-        let candidate = Candidate { parent, commit, organism, repository, folder };
+        let TwoCommits { parent, commit } = create_two_commits(&source)?;
+        let candidate = BenchCandidate { parent, commit, organism, repository, folder };
         candidate.create_gated_repository().await?;
         let mut attest = redlatch(&candidate.organism, &["gate", "attest", "--repo"])?;
         attest.arg(candidate.source());
@@ -155,12 +155,16 @@ pub(in crate::bench) fn development_folder(common: &Common, client: &Client) -> 
     })
 }
 
-/// Creates a repository with two commits, and returns them, the parent first. Their content is random, so no other
-/// repository has the same commits.
-pub(in crate::bench) fn commits(source: &Path) -> Result<(ObjectId, ObjectId), Failure> {
+pub(in crate::bench) struct TwoCommits {
+    parent: ObjectId,
+    commit: ObjectId,
+}
+
+/// Creates a repository with two commits. Their content is random, so no other repository has the same commits.
+pub(in crate::bench) fn create_two_commits(source: &Path) -> Result<TwoCommits, Failure> {
     let git = Git::in_folder(source);
     git.run(&["init", "-q", "--template=", "-b", "main", "."])?;
-    Ok((commit_file(source)?, commit_file(source)?))
+    Ok(TwoCommits { parent: commit_file(source)?, commit: commit_file(source)? })
 }
 
 /// Writes random content to the file `FILE`, and commits it.
@@ -265,7 +269,7 @@ mod tests {
     #[test]
     fn creates_a_commit_with_a_parent() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (parent, commit) = commits(folder.path()).expect("two commits");
+        let TwoCommits { parent, commit } = create_two_commits(folder.path()).expect("two commits");
         let found = Git::in_folder(folder.path()).named_commit(&format!("{commit}^"));
         assert_eq!(found.expect("a parent").0, parent);
     }

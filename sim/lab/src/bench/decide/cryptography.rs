@@ -20,8 +20,8 @@ use redlatch_ballot::messages::{CeremonyId, GroupKeyPackage};
 use redlatch_ballot::records::BootRecord;
 use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, StartupState};
 use redlatch_ballot::{
-    BallotAnswer, Ceremony, CeremonyEffect, Coordinator, FreezeProof, FrozenIntent, InactiveShare, VoteProgress, OwnSeat, QuorumKey,
-    Row, CoordinatorStep, BallotRules, Verifier, VerifierEffect,
+    BallotAnswer, BallotRules, Ceremony, CeremonyEffect, Coordinator, CoordinatorStep, FreezeProof, FrozenIntent,
+    InactiveShare, OwnSeat, QuorumKey, Row, Verifier, VerifierEffect, VoteProgress,
 };
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
@@ -38,30 +38,30 @@ const NOW_MS: u64 = 0;
 const DEADLINES: Deadlines = Deadlines { seal_by: 1_000, decide_by: 10_000, share_ms: 500, last_answer_wait_ms: 100 };
 
 /// What is needed to start one verifier: its seat in the roster, its boot record, and its share of the quorum key.
-struct Seat {
+struct VerifierSetup {
     own: OwnSeat,
     boot: BootRecord,
     share: InactiveShare,
 }
 
 /// An intent, and four verifiers that can decide it again and again.
-pub(super) struct TrialBallot {
-    terms: BallotRules,
+pub(super) struct InMemoryBallot {
+    rules: BallotRules,
     key: QuorumKey,
-    seats: Vec<Seat>,
+    seats: Vec<VerifierSetup>,
     public: GroupKeyPackage,
     frozen: FrozenIntent,
     green: Envelope,
     rng: ChaCha20Rng,
 }
 
-impl TrialBallot {
+impl InMemoryBallot {
     /// Replaces the keys of the verifiers and the sentinel in `in_force` by new keys, and creates a quorum key for
     /// these verifiers. `leaf` is the journal's leaf that froze an intent under these rules.
     ///
     /// # Errors
     /// [`Failure`] if the leaf is not a freeze, or if the rules do not have four verifiers.
-    pub(super) fn new(mut in_force: GovernanceInForce, leaf: &[u8]) -> Result<TrialBallot, Failure> {
+    pub(super) fn new(mut in_force: GovernanceInForce, leaf: &[u8]) -> Result<InMemoryBallot, Failure> {
         let new_key = || SigningKey::from_seed(random().0);
         let sentinel = new_key();
         in_force.roster.sentinel.key = sentinel.public_key();
@@ -73,18 +73,18 @@ impl TrialBallot {
         }
         in_force.quorum_key = None;
         in_force.last_key_epoch = KeyEpoch(0);
-        let terms = BallotRules::in_force(&in_force).map_err(broken)?;
-        let seats = keys.into_iter().map(|key| OwnSeat::find(&terms, key));
+        let rules = BallotRules::in_force(&in_force).map_err(unexpected)?;
+        let seats = keys.into_iter().map(|key| OwnSeat::find(&rules, key));
         let seats: Option<Vec<OwnSeat>> = seats.collect();
-        let seats = seats.ok_or_else(|| broken("a verifier has no seat"))?;
+        let seats = seats.ok_or_else(|| unexpected("a verifier has no seat"))?;
         let mut rng = world::rng();
-        let (seats, key) = create_quorum_key(&terms, seats, &mut rng)?;
+        let CeremonyResult { seats, key } = create_quorum_key(&rules, seats, &mut rng)?;
         let public = seats.first().map(|seat| seat.share.public().clone());
         let frozen = frozen_intent(leaf)?;
-        Ok(TrialBallot {
-            green: green(&terms, &sentinel, &frozen),
-            terms: terms.with_key(key.clone()),
-            public: public.ok_or_else(|| broken("there are no verifiers"))?,
+        Ok(InMemoryBallot {
+            green: green(&rules, &sentinel, &frozen),
+            rules: rules.with_key(key.clone()),
+            public: public.ok_or_else(|| unexpected("there are no verifiers"))?,
             key,
             seats,
             frozen,
@@ -100,11 +100,11 @@ impl TrialBallot {
         // Restarted verifiers have forgotten the previous ballot, so each of them votes again.
         let mut verifiers = self.start_verifiers()?;
         let begun = Monotonic::now();
-        let terms = self.terms.clone();
+        let rules = self.rules.clone();
         let frozen = self.frozen.clone();
         let first_term = 1;
         let (mut coordinator, steps) =
-            Coordinator::begin(terms, frozen, &self.public, first_term, DEADLINES).map_err(broken)?;
+            Coordinator::begin(rules, frozen, &self.public, first_term, DEADLINES).map_err(unexpected)?;
         let mut steps = VecDeque::from(steps);
         while let Some(step) = steps.pop_front() {
             if matches!(step, CoordinatorStep::Authorize(_)) {
@@ -113,25 +113,29 @@ impl TrialBallot {
             // Clear the cache of verified signatures. Real parties are separate processes, so each must verify a
             // signature itself.
             redlatch_types::sign::forget_valid_signatures();
-            steps.extend(self.carry_out(step, &mut verifiers, &mut coordinator)?);
+            steps.extend(self.execute(step, &mut verifiers, &mut coordinator)?);
         }
-        Err(broken("the ballot ended without a decision"))
+        Err(unexpected("the ballot ended without a decision"))
     }
 
     fn start_verifiers(&self) -> Result<Vec<(VerifierId, Verifier)>, Failure> {
-        let start = |seat: &Seat| -> Result<(VerifierId, Verifier), Failure> {
-            let share = seat.share.activate(&self.key).map_err(broken)?;
-            let stored = StartupState { boot: Some(seat.boot.clone()), share_epoch: seat.share.epoch(), ..StartupState::default() };
-            let terms = self.terms.clone();
+        let start = |seat: &VerifierSetup| -> Result<(VerifierId, Verifier), Failure> {
+            let share = seat.share.activate(&self.key).map_err(unexpected)?;
+            let stored = StartupState {
+                boot: Some(seat.boot.clone()),
+                share_epoch: seat.share.epoch(),
+                ..StartupState::default()
+            };
+            let rules = self.rules.clone();
             let own = seat.own.clone();
-            let (verifier, _) = Verifier::start(terms, own, Some(share), &stored).map_err(broken)?;
+            let (verifier, _) = Verifier::start(rules, own, Some(share), &stored).map_err(unexpected)?;
             Ok((seat.own.verifier_id.clone(), verifier))
         };
         self.seats.iter().map(start).collect()
     }
 
-    /// Carries out one step of the coordinator. Returns the steps that the coordinator asks for next.
-    fn carry_out(
+    /// Executes one step of the coordinator. Returns the steps that the coordinator asks for next.
+    fn execute(
         &mut self,
         step: CoordinatorStep,
         verifiers: &mut [(VerifierId, Verifier)],
@@ -141,28 +145,28 @@ impl TrialBallot {
             CoordinatorStep::Ask { to, term } => {
                 let answer = match self.vote(find(verifiers, &to)?, term)? {
                     Some(BallotAnswer::Sealed(answer)) => *answer,
-                    _ => return Err(broken("a verifier did not seal its vote")),
+                    _ => return Err(unexpected("a verifier did not seal its vote")),
                 };
-                coordinator.handle_sealed(&to, answer, NOW_MS).map_err(broken)
+                coordinator.handle_sealed(&to, answer, NOW_MS).map_err(unexpected)
             }
-            CoordinatorStep::Sentinel => coordinator.handle_verdict(&self.green, NOW_MS).map_err(broken),
-            CoordinatorStep::Open { to, seal_list: sheet } => {
-                let effects = find(verifiers, &to)?.open(&sheet, None).map_err(broken)?;
+            CoordinatorStep::Sentinel => coordinator.handle_verdict(&self.green, NOW_MS).map_err(unexpected),
+            CoordinatorStep::Open { to, seal_list } => {
+                let effects = find(verifiers, &to)?.open(&seal_list, None).map_err(unexpected)?;
                 let Some(BallotAnswer::Opened(vote)) = answer(effects) else {
-                    return Err(broken("a verifier did not open its vote"));
+                    return Err(unexpected("a verifier did not open its vote"));
                 };
-                let opened = coordinator.handle_opened(&to, sheet.digest(), &vote, NOW_MS);
-                opened.map_err(broken)
+                let opened = coordinator.handle_opened(&to, seal_list.digest(), &vote, NOW_MS);
+                opened.map_err(unexpected)
             }
             CoordinatorStep::Sign { to, package } => {
-                let effects = find(verifiers, &to)?.sign(&package, None).map_err(broken)?;
+                let effects = find(verifiers, &to)?.sign(&package, None).map_err(unexpected)?;
                 let Some(BallotAnswer::Share(share)) = answer(effects) else {
-                    return Err(broken("a verifier did not sign"));
+                    return Err(unexpected("a verifier did not sign"));
                 };
-                coordinator.handle_share(&to, &share, NOW_MS).map_err(broken)
+                coordinator.handle_share(&to, &share, NOW_MS).map_err(unexpected)
             }
             CoordinatorStep::Authorize(_) | CoordinatorStep::Blame(_) | CoordinatorStep::Abstain(_) => {
-                Err(broken("the ballot ended without a decision"))
+                Err(unexpected("the ballot ended without a decision"))
             }
         }
     }
@@ -173,13 +177,13 @@ impl TrialBallot {
         let frozen = &self.frozen;
         let rng = &mut self.rng;
         let next = verifier.handle_vote_request(frozen, request, None, rng);
-        let effects = match next.map_err(broken)? {
+        let effects = match next.map_err(unexpected)? {
             VoteProgress::Effects(effects) => effects,
             VoteProgress::Evaluate => {
                 let approval =
                     Evaluation { verdict: VoteVerdict::Approve, findings_digest: Digest::of(b"no findings") };
                 let cast = verifier.cast(frozen, approval, request, None, rng);
-                cast.map_err(broken)?
+                cast.map_err(unexpected)?
             }
         };
         Ok(answer(effects))
@@ -187,9 +191,9 @@ impl TrialBallot {
 }
 
 fn find<'a>(verifiers: &'a mut [(VerifierId, Verifier)], name: &VerifierId) -> Result<&'a mut Verifier, Failure> {
-    let found = verifiers.iter_mut().find(|(it, _)| it == name);
+    let found = verifiers.iter_mut().find(|(id, _)| id == name);
     let found = found.map(|(_, verifier)| verifier);
-    found.ok_or_else(|| broken("the coordinator asks an unknown verifier"))
+    found.ok_or_else(|| unexpected("the coordinator asks an unknown verifier"))
 }
 
 /// The answer among a verifier's effects. The rows to store are dropped, because these verifiers have no disk.
@@ -202,20 +206,20 @@ fn answer(effects: Vec<VerifierEffect>) -> Option<BallotAnswer> {
 
 /// Reads the intent from the leaf that froze it.
 fn frozen_intent(leaf: &[u8]) -> Result<FrozenIntent, Failure> {
-    let proof = FreezeProof::of_verified_leaf(leaf).map_err(broken)?;
+    let proof = FreezeProof::of_verified_leaf(leaf).map_err(unexpected)?;
     match Event::from_canonical(leaf) {
-        Ok(Event::Frozen { intent, .. }) => FrozenIntent::check(&proof, &intent.to_canonical()).map_err(broken),
-        _ => Err(broken("the leaf is not a freeze")),
+        Ok(Event::Frozen { intent, .. }) => FrozenIntent::check(&proof, &intent.to_canonical()).map_err(unexpected),
+        _ => Err(unexpected("the leaf is not a freeze")),
     }
 }
 
 /// The sentinel's permission for the intent.
-fn green(terms: &BallotRules, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
+fn green(rules: &BallotRules, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
     let intent = frozen.intent();
     let digest = frozen.digest();
     let verdict = SentinelVerdict {
         verdict_id: random(),
-        sentinel_identity_key_binary_policy_digest: terms.roster().sentinel.pin_digest(),
+        sentinel_identity_key_binary_policy_digest: rules.roster().sentinel.pin_digest(),
         metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
         verdict: VerdictKind::Green,
         intent_digest: digest,
@@ -230,28 +234,27 @@ fn green(terms: &BallotRules, key: &SigningKey, frozen: &FrozenIntent) -> Envelo
         expires_at: frozen.state_time() + MINUTE_MS,
         reason: None,
     };
-    Envelope::sign(terms.scope(), key, &verdict)
+    Envelope::sign(rules.scope(), key, &verdict)
 }
 
-/// A participant of the ceremony that creates the quorum's key.
-struct Participant {
+struct CeremonyParticipant {
     own: OwnSeat,
     ceremony: Ceremony,
     boot: Option<BootRecord>,
     share: Option<InactiveShare>,
 }
 
-impl Participant {
+impl CeremonyParticipant {
     /// Keeps the rows that a verifier needs for its next start.
-    fn keep(&mut self, terms: &BallotRules, rows: Vec<Row>) -> Result<(), Failure> {
+    fn keep(&mut self, rules: &BallotRules, rows: Vec<Row>) -> Result<(), Failure> {
         for row in rows {
             match row {
                 Row::Boot(boot) => self.boot = Some(boot),
                 Row::Share(row) => {
-                    let organism = terms.scope().organism_id;
+                    let organism = rules.scope().organism_id;
                     let seat = self.own.identifier;
                     let share = InactiveShare::from_bytes(&row.bytes, organism, seat);
-                    self.share = Some(share.map_err(broken)?);
+                    self.share = Some(share.map_err(unexpected)?);
                 }
                 Row::Ballot(_) | Row::Ceremony(_) => {}
             }
@@ -260,47 +263,59 @@ impl Participant {
     }
 }
 
+struct CeremonyResult {
+    seats: Vec<VerifierSetup>,
+    key: QuorumKey,
+}
+
 /// Lets the four verifiers create a key together.
 fn create_quorum_key(
-    terms: &BallotRules,
+    rules: &BallotRules,
     seats: Vec<OwnSeat>,
     rng: &mut ChaCha20Rng,
-) -> Result<(Vec<Seat>, QuorumKey), Failure> {
+) -> Result<CeremonyResult, Failure> {
     let id = CeremonyId {
         nonce: random(),
-        roster_epoch: terms.roster().roster_epoch,
-        quorum_key_epoch: terms.next_key_epoch(),
+        roster_epoch: rules.roster().roster_epoch,
+        quorum_key_epoch: rules.next_key_epoch(),
     };
     let mut participants = Vec::new();
     let mut round1 = Vec::new();
     for own in seats {
-        let (verifier, _) = Verifier::start(terms.clone(), own.clone(), None, &StartupState::default()).map_err(broken)?;
+        let (verifier, _) =
+            Verifier::start(rules.clone(), own.clone(), None, &StartupState::default()).map_err(unexpected)?;
         let boot = verifier.boot_record(KeyEpoch(0));
-        let terms = terms.clone();
+        let rules = rules.clone();
         let seat = own.clone();
         let deadline_ms = 1_000;
-        let (ceremony, effects) = Ceremony::begin(terms, seat, id, None, boot, deadline_ms, rng).map_err(broken)?;
+        let (ceremony, effects) = Ceremony::begin(rules, seat, id, None, boot, deadline_ms, rng).map_err(unexpected)?;
         round1.extend(effects.into_iter().filter_map(|effect| match effect {
             CeremonyEffect::Broadcast(message) => Some(message),
             _ => None,
         }));
-        participants.push(Participant { own, ceremony, boot: None, share: None });
+        participants.push(CeremonyParticipant { own, ceremony, boot: None, share: None });
     }
-    let confirmation = exchange(terms, &mut participants, &round1)?;
-    let confirmed = confirmation.open::<KeyConfirmation>().map_err(broken)?;
-    let seats = participants.into_iter().map(|it| Some(Seat { own: it.own, boot: it.boot?, share: it.share? }));
-    let seats: Option<Vec<Seat>> = seats.collect();
-    let seats = seats.ok_or_else(|| broken("a verifier has no share of the key"))?;
-    Ok((seats, QuorumKey::of(confirmed.record())))
+    let confirmation = exchange(rules, &mut participants, &round1)?;
+    let confirmed = confirmation.open::<KeyConfirmation>().map_err(unexpected)?;
+    let seats = participants.into_iter().map(|participant| {
+        Some(VerifierSetup { own: participant.own, boot: participant.boot?, share: participant.share? })
+    });
+    let seats: Option<Vec<VerifierSetup>> = seats.collect();
+    let seats = seats.ok_or_else(|| unexpected("a verifier has no share of the key"))?;
+    Ok(CeremonyResult { seats, key: QuorumKey::of(confirmed.record()) })
 }
 
 /// Delivers the messages of both rounds of the key ceremony. Returns the last confirmation of the new key.
-fn exchange(terms: &BallotRules, participants: &mut [Participant], round1: &[Envelope]) -> Result<Envelope, Failure> {
+fn exchange(
+    rules: &BallotRules,
+    participants: &mut [CeremonyParticipant],
+    round1: &[Envelope],
+) -> Result<Envelope, Failure> {
     let mut round2 = Vec::new();
     for participant in participants.iter_mut() {
         for message in round1 {
             let effects = participant.ceremony.handle_round1(message);
-            for effect in effects.map_err(broken)? {
+            for effect in effects.map_err(unexpected)? {
                 if let CeremonyEffect::SendTo { to, message } = effect {
                     round2.push((to, message));
                 }
@@ -311,21 +326,21 @@ fn exchange(terms: &BallotRules, participants: &mut [Participant], round1: &[Env
     for (to, message) in round2 {
         let mut all = participants.iter_mut();
         let participant = all.find(|it| it.own.identifier == to);
-        let participant = participant.ok_or_else(|| broken("a message has no recipient"))?;
+        let participant = participant.ok_or_else(|| unexpected("a message has no recipient"))?;
         let effects = participant.ceremony.handle_round2(&message);
-        for effect in effects.map_err(broken)? {
+        for effect in effects.map_err(unexpected)? {
             match effect {
-                CeremonyEffect::Persist(rows) => participant.keep(terms, rows)?,
+                CeremonyEffect::Persist(rows) => participant.keep(rules, rows)?,
                 CeremonyEffect::Confirm(confirmed) => confirmation = Some(confirmed),
                 CeremonyEffect::Broadcast(_) | CeremonyEffect::SendTo { .. } => {}
             }
         }
     }
-    confirmation.ok_or_else(|| broken("the verifiers created no key"))
+    confirmation.ok_or_else(|| unexpected("the verifiers created no key"))
 }
 
 /// Builds the failure for an unexpected error. All parties of this ballot are honest, so no step should fail.
-fn broken(what: impl Display) -> Failure {
+fn unexpected(what: impl Display) -> Failure {
     let text = format!("cannot measure the cryptography of a decision: {what}");
     Failure::new(ExitCode::Error, text)
 }
@@ -385,7 +400,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let (genesis, leaf) = freeze(&folder.path().join("organism"));
         let known = GovernanceInForce::of_genesis(&genesis);
-        let mut ballot = TrialBallot::new(known, &leaf).expect("a ballot");
+        let mut ballot = InMemoryBallot::new(known, &leaf).expect("a ballot");
         for _ in 0..2 {
             ballot.decide().expect("a decision");
         }
@@ -396,6 +411,6 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let genesis = init::make(&folder.path().join("organism"), &init::InitOptions::default()).expect("made");
         let known = GovernanceInForce::of_genesis(&genesis);
-        assert!(TrialBallot::new(known, b"no leaf").is_err());
+        assert!(InMemoryBallot::new(known, b"no leaf").is_err());
     }
 }

@@ -1,7 +1,6 @@
 //! Reads the journal for all clients of a benchmark, and wakes each client when its event appears.
 //!
-//! A client waits for a *key*, such as the digest of its intent or the number of its RED. One reader serves any number
-//! of clients, so the measurement adds only one stream to the load of the nodes.
+//! A client waits for a key, such as its intent's digest. One reader for all clients adds only one stream to the nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,29 +13,29 @@ use redlatch_types::Canonical;
 use redlatch_types::event::Event;
 use tokio::sync::watch;
 
-use crate::bench::load::Task;
+use crate::bench::load::AbortOnDrop;
 
 /// How long to wait for a leaf before the next attempt.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `Ok` if the client's event is in the journal. `Err` has the reason why the event will never appear.
-pub(in crate::bench) type Outcome = Result<(), &'static str>;
+pub(in crate::bench) type AwaitedOutcome = Result<(), &'static str>;
 
 /// The outcomes that no client has taken yet.
-struct Outcomes<K>(watch::Sender<BTreeMap<K, Outcome>>);
+struct UntakenOutcomes<K>(watch::Sender<BTreeMap<K, AwaitedOutcome>>);
 
-impl<K: Ord> Outcomes<K> {
-    fn new() -> Outcomes<K> {
-        Outcomes(watch::Sender::new(BTreeMap::new()))
+impl<K: Ord> UntakenOutcomes<K> {
+    fn new() -> UntakenOutcomes<K> {
+        UntakenOutcomes(watch::Sender::new(BTreeMap::new()))
     }
 
-    fn add(&self, key: K, outcome: Outcome) {
+    fn add(&self, key: K, outcome: AwaitedOutcome) {
         self.0.send_modify(|outcomes| {
             outcomes.insert(key, outcome);
         });
     }
 
-    async fn take(&self, key: &K, within: Duration) -> Option<Outcome> {
+    async fn take(&self, key: &K, within: Duration) -> Option<AwaitedOutcome> {
         let mut outcomes = self.0.subscribe();
         // `drop` releases the lock on the outcomes, which the removal below needs.
         let found = async { outcomes.wait_for(|it| it.contains_key(key)).await.map(drop) };
@@ -51,27 +50,35 @@ impl<K: Ord> Outcomes<K> {
     }
 }
 
-/// A background task that reads the journal. Dropping the follower ends the task.
-pub(in crate::bench) struct Follower<K> {
-    outcomes: Arc<Outcomes<K>>,
-    _task: Task,
+/// A background task that reads the journal. It ends when this value is dropped.
+pub(in crate::bench) struct EventWaiter<K> {
+    outcomes: Arc<UntakenOutcomes<K>>,
+    _task: AbortOnDrop,
 }
 
-impl<K: Ord + Send + Sync + 'static> Follower<K> {
+impl<K: Ord + Send + Sync + 'static> EventWaiter<K> {
     /// Reads from position `from` on. `select` returns the key and the outcome of an event that clients wait for.
-    pub(in crate::bench) fn start(nodes: &Nodes, from: u64, select: fn(&Event) -> Option<(K, Outcome)>) -> Follower<K> {
-        let outcomes = Arc::new(Outcomes::new());
+    pub(in crate::bench) fn start(
+        nodes: &Nodes,
+        from: u64,
+        select: fn(&Event) -> Option<(K, AwaitedOutcome)>,
+    ) -> EventWaiter<K> {
+        let outcomes = Arc::new(UntakenOutcomes::new());
         let task = follow(Tail::new(nodes, from), select, Arc::clone(&outcomes));
-        Follower { outcomes, _task: Task(world::spawn(task)) }
+        EventWaiter { outcomes, _task: AbortOnDrop(world::spawn(task)) }
     }
 
     /// Waits for the outcome of a key. Returns `None` if the outcome does not arrive `within` this time.
-    pub(in crate::bench) async fn wait(&self, key: &K, within: Duration) -> Option<Outcome> {
+    pub(in crate::bench) async fn wait(&self, key: &K, within: Duration) -> Option<AwaitedOutcome> {
         self.outcomes.take(key, within).await
     }
 }
 
-async fn follow<K: Ord>(mut leaves: Tail, select: fn(&Event) -> Option<(K, Outcome)>, outcomes: Arc<Outcomes<K>>) {
+async fn follow<K: Ord>(
+    mut leaves: Tail,
+    select: fn(&Event) -> Option<(K, AwaitedOutcome)>,
+    outcomes: Arc<UntakenOutcomes<K>>,
+) {
     loop {
         let until = Monotonic::now().plus(READ_TIMEOUT);
         match leaves.next(until).await {
@@ -95,7 +102,7 @@ mod tests {
     /// A decision can be in the journal before its client knows the digest of the intent.
     #[tokio::test]
     async fn finds_an_outcome_that_came_before_the_question() {
-        let outcomes = Outcomes::new();
+        let outcomes = UntakenOutcomes::new();
         outcomes.add(1, Ok(()));
         outcomes.add(2, Err("aborted"));
         let minute = Duration::from_secs(60);
@@ -106,7 +113,7 @@ mod tests {
 
     #[tokio::test]
     async fn wakes_the_client_that_waits() {
-        let outcomes = Arc::new(Outcomes::new());
+        let outcomes = Arc::new(UntakenOutcomes::new());
         let waiting = Arc::clone(&outcomes);
         let client = world::spawn(async move { waiting.take(&7, Duration::from_secs(60)).await });
         outcomes.add(7, Ok(()));

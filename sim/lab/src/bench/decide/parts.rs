@@ -20,25 +20,25 @@ use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, verify_for};
 
-use super::cryptography::TrialBallot;
-use crate::bench::load::Operation;
+use super::cryptography::InMemoryBallot;
+use crate::bench::load::LoadOperation;
 use crate::bench::{append, median};
 
 /// How often each part is measured. The median counts.
-const ROUNDS: u32 = 50;
+const SAMPLES: u32 = 50;
 /// Roughly the size of what a verifier writes at one step.
 const ROW_BYTES: usize = 4 << 10;
 /// Checks of a receipt in one decision: each of the four verifiers checks the proof that the intent is frozen.
 const RECEIPT_CHECKS: u32 = 4;
 /// The syncs that a verifier must make one after the other. It stores its vote before it sends the vote's seal. Later
-/// it stores the sheet (the list of sealed votes) before it reveals its vote.
+/// it stores the list of sealed votes before it reveals its vote.
 const VERIFIER_SYNCS: u32 = 2;
 /// Entries of the journal from freeze to COMMIT: freeze, decision, PREPARE and COMMIT.
 const JOURNAL_ENTRIES: u32 = 4;
 
 /// How long each part of a decision takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::bench) struct Parts {
+pub(in crate::bench) struct DecisionParts {
     /// All signatures and checks of a ballot, on one thread.
     pub(in crate::bench) cryptography: Duration,
     /// One transaction of a verifier's store.
@@ -49,7 +49,7 @@ pub(in crate::bench) struct Parts {
     pub(in crate::bench) round_trip: Duration,
 }
 
-impl Parts {
+impl DecisionParts {
     /// Measures all parts, one after the other. `intent` is an intent that the verifiers have decided.
     ///
     /// # Errors
@@ -59,12 +59,12 @@ impl Parts {
         client: &Client,
         folder: &Path,
         intent: IntentDigest,
-    ) -> Result<Parts, Failure> {
+    ) -> Result<DecisionParts, Failure> {
         client.restart_deadline();
         let round_trip = round_trip(client).await?;
         let journal_entry = journal_entry(common).await?;
         client.restart_deadline();
-        Ok(Parts {
+        Ok(DecisionParts {
             cryptography: ballot(client, intent).await? + receipt_check(client, intent).await? * RECEIPT_CHECKS,
             verifier_sync: verifier_sync(folder)?,
             journal_entry,
@@ -89,8 +89,8 @@ async fn ballot(client: &Client, intent: IntentDigest) -> Result<Duration, Failu
         constitution: in_force.constitution,
         ..GovernanceInForce::of_genesis(&client.genesis)
     };
-    let mut ballot = TrialBallot::new(rules, &leaf)?;
-    let times: Result<_, Failure> = (0..ROUNDS).map(|_| ballot.decide()).collect();
+    let mut ballot = InMemoryBallot::new(rules, &leaf)?;
+    let times: Result<_, Failure> = (0..SAMPLES).map(|_| ballot.decide()).collect();
     Ok(median(times?))
 }
 
@@ -109,7 +109,7 @@ async fn receipt_check(client: &Client, intent: IntentDigest) -> Result<Duration
         Failure::new(ExitCode::Error, text)
     };
     let mut times = Vec::new();
-    for _ in 0..ROUNDS {
+    for _ in 0..SAMPLES {
         let begun = Monotonic::now();
         let proof = Receipt::parse(text.as_bytes()).map_err(|error| invalid(error.to_string()))?;
         verify_for(&proof, &policy, signers).map_err(|error| invalid(error.to_string()))?;
@@ -126,7 +126,7 @@ fn verifier_sync(organism: &Path) -> Result<Duration, Failure> {
     })?;
     let store = RedbStore::open(DataFolder::open(&folder.path().join("store"))?)?;
     let mut times = Vec::new();
-    for key in 0..ROUNDS {
+    for key in 0..SAMPLES {
         let begun = Monotonic::now();
         store.put(Table("ballots"), &key.to_be_bytes(), &[7; ROW_BYTES])?;
         times.push(begun.elapsed());
@@ -138,7 +138,7 @@ fn verifier_sync(organism: &Path) -> Result<Duration, Failure> {
 async fn journal_entry(common: &Common) -> Result<Duration, Failure> {
     let mut times = Vec::new();
     for mut client in append::clients(common, 1).await? {
-        for _ in 0..ROUNDS {
+        for _ in 0..SAMPLES {
             let begun = Monotonic::now();
             client.perform().await.map_err(|kind| {
                 let text = format!("cannot measure a journal entry: {kind}");
@@ -156,7 +156,7 @@ async fn round_trip(client: &Client) -> Result<Duration, Failure> {
     let names = client.nodes.members().map(|member| member.name.clone());
     let names: Vec<String> = names.collect();
     let mut times = Vec::new();
-    for (name, _) in names.iter().cycle().zip(0..ROUNDS) {
+    for (name, _) in names.iter().cycle().zip(0..SAMPLES) {
         let begun = Monotonic::now();
         client.nodes.cluster(name, client.deadline()).await?;
         times.push(begun.elapsed());
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn the_sum_counts_each_sync_and_each_entry() {
-        let parts = Parts {
+        let parts = DecisionParts {
             cryptography: Duration::from_millis(1),
             verifier_sync: Duration::from_millis(10),
             journal_entry: Duration::from_millis(100),

@@ -1,9 +1,8 @@
-//! The setup in which `redlatch bench repository` times landings and the matching git commands.
+//! The setup in which `redlatch bench repository` times landings and the matching git commands: a temporary organism
+//! with a runner, and three repositories with the same content.
 //!
-//! A *project* is a temporary organism with a runner, and three repositories with the same content. The git gate
-//! protects the *gated* repository. The *plain* repository has no gate, and receives the `git push` for comparison.
-//! The commits are made in an agent's *clone*. The gate's service, `gate watch`, *carries* the landing queue: it takes
-//! each request through its steps. The benchmarks `land` and `queue` use some of these functions too.
+//! The git gate protects one repository. `plain.git` has no gate, and receives the `git push` for comparison. The
+//! commits are made in `clone`. The benchmarks `land` and `queue` use some of these functions too.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,9 +20,9 @@ use redlatch_types::records::{CheckOptions, CheckRule, GateReceipt, Text, candid
 use redlatch_types::{Bytes, Canonical, Envelope, Name};
 use tokio::process::{Child, Command};
 
-use crate::bench::decide::candidate::{commit_file, commits, redlatch, run};
+use crate::bench::decide::candidate::{commit_file, create_two_commits, redlatch, run};
 use crate::bench::log;
-use crate::bench::organism::Organism;
+use crate::bench::organism::BenchOrganism;
 
 /// The repository of a development organism.
 pub(in crate::bench) const REPOSITORY: &str = "demo";
@@ -47,9 +46,8 @@ const FILES_PER_FOLDER: u32 = 100;
 /// The branch of the clone that has the commits of a long rebase.
 const LONG_BRANCH: &str = "long";
 
-/// What the repositories begin with.
 #[derive(Clone, Copy)]
-pub(in crate::bench) enum Content<'a> {
+pub(in crate::bench) enum InitialContent<'a> {
     /// The history of the current commit of this repository.
     Copy(&'a Path),
     /// One commit with this many files of 8 kB.
@@ -58,10 +56,23 @@ pub(in crate::bench) enum Content<'a> {
     SmallFiles(u32),
 }
 
-pub(super) struct Project {
-    /// `gate watch`, which carries the landings.
+/// The time of a command of redlatch, and the time of git for the same work.
+pub(super) struct TimePair {
+    pub(super) redlatch: Duration,
+    pub(super) git: Duration,
+}
+
+/// The times of `redlatch land`, of the runner's check, and of `git worktree add`.
+struct CheckedLandingTimes {
+    landing: Duration,
+    check: Duration,
+    work_tree: Duration,
+}
+
+pub(super) struct BenchProject {
+    /// `gate watch`, which serves the landing queue.
     service: Child,
-    organism: Organism,
+    organism: BenchOrganism,
     clone: PathBuf,
     runner: Client,
     /// The gate receipt of one real check. `land` signs a copy of it for each commit, because running a check each time
@@ -71,9 +82,9 @@ pub(super) struct Project {
     old_evidence: Vec<u8>,
 }
 
-impl Project {
-    pub(super) async fn start(content: Content<'_>, common: &Common) -> Result<Project, Failure> {
-        let organism = Organism::start_as(&InitOptions::default().with_checks(vec![empty_check()?])).await?;
+impl BenchProject {
+    pub(super) async fn start(content: InitialContent<'_>, common: &Common) -> Result<BenchProject, Failure> {
+        let organism = BenchOrganism::start_as(&InitOptions::default().with_checks(vec![empty_check()?])).await?;
         let folder = organism.folder();
         let clone = folder.join("clone");
         create_gated(folder, content).await?;
@@ -84,12 +95,12 @@ impl Project {
         // repository avoids a large checkout.
         let tiny = folder.join("tiny");
         file::create_private_folder(&tiny)?;
-        commits(&tiny)?;
+        create_two_commits(&tiny)?;
         let mut attest = redlatch(folder, &["gate", "attest", "--repo", ".", "--commit", "HEAD"])?;
         attest.args(["--command", "ls", "--out", "../receipt"]).current_dir(&tiny);
         run("redlatch gate attest", attest).await?;
         let envelope = Envelope::from_canonical(&file::read_file(&folder.join("receipt"))?).map_err(failed)?;
-        Ok(Project {
+        Ok(BenchProject {
             service: watch(folder, &gated(folder)).await?,
             receipt: GateReceipt::from_canonical(&envelope.body.0).map_err(failed)?,
             runner: organism.common(common).current_client("runner").await?,
@@ -109,21 +120,23 @@ impl Project {
     }
 
     /// The times of a landing, and of a push of the same commit.
-    pub(super) async fn land_and_push(&mut self) -> Result<(Duration, Duration), Failure> {
-        Ok((self.land().await?, self.time_git(&["push", "-q", "../plain.git", "main"]).await?))
+    pub(super) async fn land_and_push(&mut self) -> Result<TimePair, Failure> {
+        Ok(TimePair {
+            redlatch: self.land().await?,
+            git: self.time_git(&["push", "-q", "../plain.git", "main"]).await?,
+        })
     }
 
-    /// Lands one new commit with the empty check, and returns two pairs of redlatch's time and git's time. The first
-    /// pair compares the whole landing with `git worktree add` plus `git push`. The second pair compares the runner's
-    /// check with `git worktree add` alone.
-    pub(super) async fn land_checked_and_check_out(&mut self) -> Result<[(Duration, Duration); 2], Failure> {
-        let [landing, check, work_tree] = self.land_checked().await?;
+    /// Lands one new commit with the empty check. The first pair compares the whole landing with `git worktree add`
+    /// plus `git push`. The second pair compares the runner's check with `git worktree add` alone.
+    pub(super) async fn land_checked_and_check_out(&mut self) -> Result<[TimePair; 2], Failure> {
+        let CheckedLandingTimes { landing, check, work_tree } = self.land_checked().await?;
         let push = self.time_git(&["push", "-q", "../plain.git", "main"]).await?;
-        Ok([(landing, work_tree + push), (check, work_tree)])
+        Ok([TimePair { redlatch: landing, git: work_tree + push }, TimePair { redlatch: check, git: work_tree }])
     }
 
     /// The times of `land --rebase` with the empty check, and of `git rebase`, for the same new commits.
-    pub(super) async fn land_rebased_and_rebase(&mut self, commits: u32) -> Result<(Duration, Duration), Failure> {
+    pub(super) async fn land_rebased_and_rebase(&mut self, commits: u32) -> Result<TimePair, Failure> {
         let git = Git::in_folder(&self.clone);
         git.run_with_input(&["fast-import", "--quiet", "--force"], long_branch(commits).as_bytes())?;
         // Another landing moves the branch first.
@@ -136,7 +149,7 @@ impl Project {
         let rebase = self.time_git(&[&settings[..], &["rebase", "-q", "main"]].concat()).await?;
         git.run(&["fetch", "-q", "origin", CHECKED_BRANCH])?;
         git.run(&["switch", "-q", "-C", "main", "FETCH_HEAD"])?;
-        Ok((landing, rebase))
+        Ok(TimePair { redlatch: landing, git: rebase })
     }
 
     /// The ids of all services.
@@ -144,10 +157,9 @@ impl Project {
         self.organism.pids().into_iter().chain(self.service.id()).collect()
     }
 
-    /// Lands a new commit with the empty check. Returns the times of `redlatch land`, of the runner's check, and of
-    /// `git worktree add`.
-    async fn land_checked(&mut self) -> Result<[Duration; 3], Failure> {
-        let times = |organism: &Organism| {
+    /// Lands a new commit with the empty check.
+    async fn land_checked(&mut self) -> Result<CheckedLandingTimes, Failure> {
+        let times = |organism: &BenchOrganism| {
             let log = organism.log("runner");
             let times = log::records(&log, CHECK_RECORD).filter_map(|it| it.number("microseconds"));
             times.map(Duration::from_micros).collect::<Vec<_>>()
@@ -160,7 +172,7 @@ impl Project {
             if let Some(check) = times(&self.organism).get(earlier_checks) {
                 let work_tree = self.time_git(&["worktree", "add", "-q", "--detach", "../tree"]).await?;
                 self.time_git(&["worktree", "remove", "--force", "../tree"]).await?;
-                return Ok([landing, *check, work_tree]);
+                return Ok(CheckedLandingTimes { landing, check: *check, work_tree });
             }
             world::sleep(POLL_INTERVAL).await;
         }
@@ -168,7 +180,7 @@ impl Project {
     }
 
     /// Simulates the end of a day. Removes the refs that `gate watch` would have removed by then: the evidence of the
-    /// day before, and the candidates that are ancestors of the branch's head. Also adds a check log for each landing
+    /// day before, and the candidates that are ancestors of the branch's tip. Also adds a check log for each landing
     /// of this day, and uses the landing's receipt as the content of that log.
     pub(super) fn end_day(&mut self) -> Result<(), Failure> {
         let git = Git::of_directory(&gated(self.organism.folder()));
@@ -224,41 +236,41 @@ pub(in crate::bench) fn gated(folder: &Path) -> PathBuf {
     folder.join(format!("repositories/{REPOSITORY}.git"))
 }
 
-/// Starts `gate watch`, and waits until it carries the landing queue. Dropping the returned child kills the service.
+/// Starts `gate watch`, and waits until it serves the landing queue. Dropping the returned child kills the service.
 pub(in crate::bench) async fn watch(folder: &Path, gated: &Path) -> Result<Child, Failure> {
     let log = std::fs::File::options().create(true).append(true).open(folder.join("logs/gate.log")).map_err(failed)?;
     let service = redlatch(folder, &["gate", "watch", "--repo"])?.arg(gated).stderr(log).spawn().map_err(failed)?;
-    let is_carried = true;
-    until_carried(&Common::of_folder(folder).client("operator")?, is_carried).await?;
+    let is_served = true;
+    until_queue_service(&Common::of_folder(folder).client("operator")?, is_served).await?;
     Ok(service)
 }
 
-/// Waits until the leader has noticed that `gate watch` has started (if `is_carried`) or has ended (if not).
-pub(in crate::bench) async fn until_carried(client: &Client, is_carried: bool) -> Result<(), Failure> {
+/// Waits until the leader has noticed that `gate watch` has started (if `is_served`) or has ended (if not).
+pub(in crate::bench) async fn until_queue_service(client: &Client, is_served: bool) -> Result<(), Failure> {
     for _ in 0..POLLS_MAX {
-        let has_carrier = !client.queue().await?.carriers.is_empty();
-        if has_carrier == is_carried {
+        let has_service = !client.queue().await?.carriers.is_empty();
+        if has_service == is_served {
             return Ok(());
         }
         world::sleep(POLL_INTERVAL).await;
     }
-    Err(failed(format!("gate watch has not {} the queue", if is_carried { "taken" } else { "left" })))
+    Err(failed(format!("gate watch has not {} the queue", if is_served { "taken" } else { "left" })))
 }
 
 /// Creates the organism's repository with its gate.
-pub(in crate::bench) async fn create_gated(folder: &Path, content: Content<'_>) -> Result<(), Failure> {
+pub(in crate::bench) async fn create_gated(folder: &Path, content: InitialContent<'_>) -> Result<(), Failure> {
     let gated = gated(folder);
     file::create_private_folder(&gated)?;
     let git = Git::in_folder(&gated);
     git.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."])?;
     let import = |input: String| git.run_with_input(&["fast-import", "--quiet"], input.as_bytes());
     match content {
-        Content::Copy(source) => {
+        InitialContent::Copy(source) => {
             let source = std::path::absolute(source).map_err(failed)?;
             git.run(&["fetch", "-q", "--no-tags", &source.to_string_lossy(), "HEAD:main"])?
         }
-        Content::Generated(files) => import(generated(files, 256))?,
-        Content::SmallFiles(files) => import(generated(files, 32))?,
+        InitialContent::Generated(files) => import(generated(files, 256))?,
+        InitialContent::SmallFiles(files) => import(generated(files, 32))?,
     };
     let mut install = redlatch(folder, &["gate", "install", "--repo"])?;
     install.arg(gated);
@@ -279,18 +291,18 @@ fn generated(files: u32, lines: usize) -> String {
         let text = format!("a line of file {number:016}\n").repeat(lines);
         format!("M 644 inline source/{folder}/{number}\ndata {}\n{text}", text.len())
     };
-    let head = "commit refs/heads/main\ncommitter bench <bench@localhost> 0 +0000\ndata 0\n".to_owned();
-    std::iter::once(head).chain((0..files).map(file)).collect()
+    let header = "commit refs/heads/main\ncommitter bench <bench@localhost> 0 +0000\ndata 0\n".to_owned();
+    std::iter::once(header).chain((0..files).map(file)).collect()
 }
 
 /// The input of `git fast-import` for new commits on top of main. Each changes one file of a folder.
 fn long_branch(commits: u32) -> String {
     let commit = |number: u32| {
-        let head = format!("commit refs/heads/{LONG_BRANCH}\ncommitter bench <bench@localhost> 0 +0000\n");
+        let header = format!("commit refs/heads/{LONG_BRANCH}\ncommitter bench <bench@localhost> 0 +0000\n");
         let parent = if number == 0 { "from refs/heads/main\n" } else { "" };
         let file = number % FILES_PER_FOLDER;
         let text = format!("{}\n", random());
-        format!("{head}data 7\nChange\n{parent}M 644 inline rebased/{file}\ndata {}\n{text}", text.len())
+        format!("{header}data 7\nChange\n{parent}M 644 inline rebased/{file}\ndata {}\n{text}", text.len())
     };
     (0..commits).map(commit).collect()
 }

@@ -1,8 +1,7 @@
 //! Indexes the leaves of a journal for the checks of `redlatch chaos`: the steps of each landing, the landing requests,
 //! and the latches.
 //!
-//! A *step* is one stage of an action, such as its authorization, PREPARE, COMMIT or claim. A *gap* is the time between
-//! two steps. Guarded calls and promotions are treated as landings here: their resource takes the place of the branch.
+//! Guarded calls and promotions are indexed like landings, with their resource as the branch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,18 +13,18 @@ use redlatch_types::records::{OutcomeKind, QueueChange, QueueEvent, RedScope, Re
 use redlatch_types::{Digest, IntentDigest, TransactionId};
 
 use crate::chaos::effects::CALL_ID;
-use crate::chaos::record::{Gap, Move, Record};
+use crate::chaos::record::{Gap, ObservedMove, RunRecord};
 
 /// An index of the leaves from some position on. If that position is not 0, the index leaves out the steps of intents
 /// that were frozen before it, because the first steps of these intents are unknown.
 #[derive(Default)]
-pub(in crate::chaos) struct Journal<'a> {
+pub(in crate::chaos) struct JournalIndex<'a> {
     pub(super) events: BTreeMap<u64, &'a Event>,
     pub(super) facts: BTreeMap<u64, Fact>,
     pub(super) steps: BTreeMap<u64, IntentStep>,
     pub(super) acts: ActTracker,
-    pub(super) landings: BTreeMap<IntentDigest, Landing>,
-    pub(super) requests: BTreeMap<Digest, Request>,
+    pub(super) landings: BTreeMap<IntentDigest, IndexedLanding>,
+    pub(super) requests: BTreeMap<Digest, IndexedRequest>,
     /// By position: the scopes that a latch stops.
     pub(super) latches: BTreeMap<u64, BTreeSet<RedScope>>,
     /// For each pair of branch and commit: the position of the last claimed COMMIT, or rollback order, that allows the
@@ -39,7 +38,7 @@ pub(in crate::chaos) struct Journal<'a> {
 /// A landing, with the positions of its steps. For a call or a promotion, `new` is not a commit, but the line that
 /// its program appends to a file when it starts.
 #[derive(Default)]
-pub(super) struct Landing {
+pub(super) struct IndexedLanding {
     branch: String,
     old: String,
     new: String,
@@ -55,7 +54,7 @@ pub(super) struct Landing {
 
 /// A landing request, with the positions of its leaves.
 #[derive(Default)]
-pub(super) struct Request {
+pub(super) struct IndexedRequest {
     pub(super) submitted: u64,
     /// The positions at which its intents were claimed. A claim is left out if its effect has failed and the request
     /// has stayed open, because the request may then be claimed again.
@@ -64,20 +63,26 @@ pub(super) struct Request {
     pub(super) ends: Vec<(u64, RequestEnd)>,
 }
 
-impl<'a> Journal<'a> {
+pub(in crate::chaos) struct RaceResult {
+    /// The gap in which the latch came. `None` if the ref may already have moved before the latch.
+    pub(in crate::chaos) hit_gap: Option<Gap>,
+    pub(in crate::chaos) has_moved: bool,
+}
+
+impl<'a> JournalIndex<'a> {
     /// Indexes the longest of the journals that the nodes had at the end of the run.
-    pub(in crate::chaos) fn at_the_end(record: &'a Record) -> Journal<'a> {
+    pub(in crate::chaos) fn at_the_end(record: &'a RunRecord) -> JournalIndex<'a> {
         let longest = record.journals.values().max_by_key(|it| it.len());
-        Journal::of(longest.into_iter().flatten())
+        JournalIndex::of(longest.into_iter().flatten())
     }
 
     /// Indexes the leaves that the observer has seen so far.
-    pub(in crate::chaos) fn so_far(record: &'a Record) -> Journal<'a> {
-        Journal::of(record.leaves.iter().map(|(position, (_, event))| (position, event)))
+    pub(in crate::chaos) fn so_far(record: &'a RunRecord) -> JournalIndex<'a> {
+        JournalIndex::of(record.leaves.iter().map(|(position, leaf)| (position, &leaf.event)))
     }
 
-    fn of(events: impl Iterator<Item = (&'a u64, &'a Event)>) -> Journal<'a> {
-        let mut journal = Journal::default();
+    fn of(events: impl Iterator<Item = (&'a u64, &'a Event)>) -> JournalIndex<'a> {
+        let mut journal = JournalIndex::default();
         events.for_each(|(position, event)| journal.add(*position, event));
         journal
     }
@@ -120,22 +125,24 @@ impl<'a> Journal<'a> {
                     return;
                 };
                 let call_id = payload.call().and_then(|it| it.call.argument(CALL_ID));
-                let landing = Landing {
+                let landing = IndexedLanding {
                     branch: payload.resource().path().to_owned(),
                     old: hex::encode(&old.0),
                     new: call_id.map_or_else(|| hex::encode(&new.0), str::to_owned),
                     scopes: scopes.clone(),
                     request: intent.request.as_ref().map(|it| it.request_id),
-                    ..Landing::default()
+                    ..IndexedLanding::default()
                 };
                 self.landings.insert(*digest, landing);
             }
             (Event::Queue { record: event, .. }, _) => self.follow_request(position, event),
-            (Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Failed, .. }, _) => self.forget_claim(id),
+            (Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Failed, .. }, _) => {
+                self.forget_claim(id)
+            }
             (Event::RollbackOrdered { order }, _) => {
                 self.transactions.insert(order.transaction_id, order.intent_digest);
                 let undone = self.landings.get(&order.intent_digest);
-                self.allowed.extend(undone.map(|it| ((it.branch.clone(), it.old.clone()), position)));
+                self.allowed.extend(undone.map(|landing| ((landing.branch.clone(), landing.old.clone()), position)));
             }
             (_, Fact::Positive { step, intent, transaction }) => {
                 self.transactions.extend(transaction.map(|it| (it, *intent)));
@@ -154,8 +161,8 @@ impl<'a> Journal<'a> {
                     if let Some(request) = landing.request.and_then(|it| self.requests.get_mut(&it)) {
                         request.claims.push(position);
                     }
-                    let head = (landing.branch.clone(), landing.new.clone());
-                    self.allowed.extend(landing.committed.map(|it| (head, it)));
+                    let branch_and_commit = (landing.branch.clone(), landing.new.clone());
+                    self.allowed.extend(landing.committed.map(|it| (branch_and_commit, it)));
                 }
             }
             (_, Fact::Withdrawn { intent, .. }) => {
@@ -181,7 +188,7 @@ impl<'a> Journal<'a> {
         if let QueueChange::Requested(_) = event.change {
             request.or_default().submitted = position;
         } else if let Some(end) = event.end() {
-            request.and_modify(|it| it.ends.push((position, end.cause)));
+            request.and_modify(|request| request.ends.push((position, end.cause)));
         }
         for intent in &event.ended_intents {
             self.landings.entry(*intent).and_modify(|it| it.withdrawn = Some(position));
@@ -193,33 +200,26 @@ impl<'a> Journal<'a> {
     }
 
     /// Whether a claimed COMMIT or a rollback, at this position or later, has put the branch at this commit.
-    pub(super) fn follows(&self, branch: &str, commit: &str, position: u64) -> bool {
+    pub(super) fn allows_tip(&self, branch: &str, commit: &str, position: u64) -> bool {
         let allowed = self.allowed.get(&(branch.to_owned(), commit.to_owned()));
         allowed.is_some_and(|at| *at >= position)
     }
 
     /// Returns the move that a claimed landing has made, if the observer has seen one. If two landings of the same
     /// commit were claimed, the move belongs to the later landing, and the earlier landing gets `None`.
-    pub(super) fn move_of<'r>(&self, record: &'r Record, landing: &Landing) -> Option<&'r Move> {
+    pub(super) fn move_of<'r>(&self, record: &'r RunRecord, landing: &IndexedLanding) -> Option<&'r ObservedMove> {
         let committed = landing.committed?;
-        let is_of_later_claim =
-            |it: &Landing| it.new == landing.new && it.claimed.is_some() && it.committed > Some(committed);
+        let is_of_later_claim = |other: &IndexedLanding| {
+            other.new == landing.new && other.claimed.is_some() && other.committed > Some(committed)
+        };
         let mut moves = record.moves.iter();
-        let moved = moves.find(|it| it.branch == landing.branch && it.to == landing.new)?;
+        let moved = moves.find(|moved| moved.branch == landing.branch && moved.to == landing.new)?;
         (!self.landings.values().any(is_of_later_claim)).then_some(moved)
     }
 
-    /// Returns the result of the race between the landing of `intent` and the latch at position `latch`.
-    ///
-    /// The first part is the gap of the landing in which the latch came. It is `None` if the ref may already have moved
-    /// before the latch. The second part says whether the ref has moved at all. The whole result is `None` if there was
-    /// no race: the landing or the latch is unknown, or the landing was withdrawn before the latch.
-    pub(in crate::chaos) fn race(
-        &self,
-        record: &Record,
-        intent: IntentDigest,
-        latch: u64,
-    ) -> Option<(Option<Gap>, bool)> {
+    /// Returns the result of the race between the landing of `intent` and the latch at position `latch`. `None` if
+    /// there was no race: the landing or the latch is unknown, or the landing was withdrawn before the latch.
+    pub(in crate::chaos) fn race(&self, record: &RunRecord, intent: IntentDigest, latch: u64) -> Option<RaceResult> {
         let landing = self.landings.get(&intent)?;
         let is_before = |step: Option<u64>| step.is_some_and(|at| at < latch);
         if is_before(landing.withdrawn) {
@@ -229,8 +229,8 @@ impl<'a> Journal<'a> {
         let steps_before_latch = steps.into_iter().take_while(|it| is_before(*it)).count();
         let gap = Gap::ALL[steps_before_latch];
         let moved = landing.claimed.and_then(|_| self.move_of(record, landing));
-        let (latched_at, _) = record.leaves.get(&latch)?;
-        let may_have_moved_first = moved.is_some_and(|it| it.after < *latched_at);
-        Some(((!may_have_moved_first).then_some(gap), moved.is_some()))
+        let latched_at = record.leaves.get(&latch)?.at;
+        let may_have_moved_first = moved.is_some_and(|it| it.after < latched_at);
+        Some(RaceResult { hit_gap: (!may_have_moved_first).then_some(gap), has_moved: moved.is_some() })
     }
 }

@@ -8,9 +8,12 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, OutboxEpoch};
 
-use super::{Journal, requests_end};
-use crate::chaos::record::{Acknowledged, Attempt, Gap, Injected, Move, Record, Red, Status};
-use crate::chaos::schedule::{Fault, Kind, Target};
+use super::{JournalIndex, requests_end};
+use crate::chaos::record::{
+    AcknowledgedLanding, AcknowledgedPosition, AgentAttempt, EndedFault, Gap, ObservedMove, RecordedRed, RedAim,
+    RunRecord, SeenLeaf, SeenStatus, SeenTip,
+};
+use crate::chaos::schedule::{FaultKind, FaultTarget, PlannedFault};
 use crate::chaos::{page, summary};
 
 /// The time from one leaf to the next.
@@ -46,7 +49,7 @@ fn history() -> Vec<Event> {
 }
 
 /// What an observer notes if all nodes have these leaves.
-fn record_of(events: &[Event]) -> Record {
+fn record_of(events: &[Event]) -> RunRecord {
     let numbered = || (0..).zip(events.iter().cloned());
     let intent = events.iter().find_map(|it| match it {
         Event::Frozen { digest: intent, .. } => Some(*intent),
@@ -56,42 +59,42 @@ fn record_of(events: &[Event]) -> Record {
     let claimed = STEP_MS * position(events, is_claim) as u64;
     let size = events.len() as u64;
     let end = STEP_MS * size;
-    let attempt = Attempt {
+    let attempt = AgentAttempt {
         branch: MAIN.to_owned(),
         begun: 10,
         ended: claimed + 3,
-        told: Ok((intent, position(events, is_commit) as u64)),
+        answer: Ok(AcknowledgedLanding { intent, position: position(events, is_commit) as u64 }),
     };
-    let red = Red {
+    let red = RecordedRed {
         ordered: 20,
         number: OutboxEpoch(1),
         scope: RedScope::Everything,
-        aim: Some((intent, Gap::Move)),
+        aim: Some(RedAim { intent, gap: Gap::Move }),
         against: Some(ActionClass::Land),
         held: Some(30),
     };
-    let mut record = Record {
+    let mut record = RunRecord {
         duration: end,
         freshness: 2_000,
-        leaves: numbered().map(|(at, it)| (at, (STEP_MS * at, it))).collect(),
+        leaves: numbered().map(|(at, event)| (at, SeenLeaf { at: STEP_MS * at, event })).collect(),
         journals: ["n1", "n2"].map(|it| (it.to_owned(), numbered().collect())).into(),
-        awaited: size,
+        size_before_final_read: size,
         attempts: vec![attempt],
-        statuses: vec![Status { node: "n1".to_owned(), asked: end, leaves: size }],
+        statuses: vec![SeenStatus { node: "n1".to_owned(), asked: end, leaves: size }],
         reds: vec![red],
-        ..Record::default()
+        ..RunRecord::default()
     };
-    record.read_head(MAIN, String::new(), (claimed, claimed));
-    record.read_head(MAIN, commit(7), (claimed + 1, claimed + 2));
+    record.record_tip(MAIN, String::new(), claimed, claimed);
+    record.record_tip(MAIN, commit(7), claimed + 1, claimed + 2);
     record
 }
 
-fn broken(record: &Record) -> Vec<String> {
+fn broken(record: &RunRecord) -> Vec<String> {
     let promises = summary::report(record).promises.into_iter();
     promises.filter(|it| it.state == "broken").map(|it| it.name).collect()
 }
 
-fn broken_by(doctor: impl FnOnce(&mut Record)) -> Vec<String> {
+fn broken_by(doctor: impl FnOnce(&mut RunRecord)) -> Vec<String> {
     let mut record = record_of(&history());
     doctor(&mut record);
     broken(&record)
@@ -105,8 +108,8 @@ fn latched_before(is_next: fn(&Event) -> bool) -> Vec<Event> {
     events
 }
 
-fn fault(fault: Fault, ended: u64) -> Injected {
-    Injected { fault, description: String::new(), begun: 0, effective: 0, ended, left: ended + 60_000 }
+fn fault(fault: PlannedFault, ended: u64) -> EndedFault {
+    EndedFault { fault, description: String::new(), begun: 0, effective: 0, ended, wait_ended: ended + 60_000 }
 }
 
 #[test]
@@ -122,7 +125,7 @@ fn an_honest_run_holds_and_says_what_it_has_not_tested() {
 
 #[test]
 fn a_run_without_a_landing_or_a_journal_is_incomplete() {
-    let doctors: [fn(&mut Record); 3] =
+    let doctors: [fn(&mut RunRecord); 3] =
         [|it| it.attempts.clear(), |it| it.journals.clear(), |it| it.is_interrupted = true];
     for doctor in doctors {
         let mut record = record_of(&history());
@@ -133,15 +136,20 @@ fn a_run_without_a_landing_or_a_journal_is_incomplete() {
 
 #[test]
 fn finds_every_kind_of_loss() {
-    let doctors: [fn(&mut Record); 6] = [
+    let doctors: [fn(&mut RunRecord); 6] = [
         |it| it.journals.values_mut().for_each(|it| drop(it.pop_last())),
         |it| {
             let other = it.journals["n1"][&1].clone();
             it.journals.entry("n1".to_owned()).or_default().insert(2, other);
         },
-        |it| it.attempts[0].told = it.attempts[0].told.clone().map(|(intent, at)| (intent, at - 1)),
-        |it| drop(it.heads.insert(MAIN.to_owned(), (0, String::new()))),
-        |it| it.approvals.push(Acknowledged { at: u64::MAX, position: it.awaited }),
+        |it| {
+            it.attempts[0].answer = it.attempts[0]
+                .answer
+                .clone()
+                .map(|landing| AcknowledgedLanding { position: landing.position - 1, ..landing })
+        },
+        |it| drop(it.tips.insert(MAIN.to_owned(), SeenTip { read_begun: 0, commit: String::new() })),
+        |it| it.approvals.push(AcknowledgedPosition { at: u64::MAX, position: it.size_before_final_read }),
         |it| it.reds[0].number = OutboxEpoch(2),
     ];
     for (number, doctor) in doctors.into_iter().enumerate() {
@@ -182,7 +190,10 @@ fn finds_a_permission_that_is_used_twice() {
 }
 
 fn queue_event(change: QueueChange) -> Event {
-    Event::Queue { record: Box::new(QueueEvent { request_id: Digest::ZERO, change, ended_intents: Vec::new() }), origination: None }
+    Event::Queue {
+        record: Box::new(QueueEvent { request_id: Digest::ZERO, change, ended_intents: Vec::new() }),
+        origination: None,
+    }
 }
 
 /// A history with this many landings, which all name one request. The request does not end.
@@ -218,8 +229,8 @@ fn finds_a_request_that_stays_open_or_lands_twice() {
     let (size, (unclaimed, claim)) = (once.len() as u64, once.split_at(position(&once, is_claim)));
     let flaws = |parts: &[&[Event]], queue_wait| {
         let journals = [("n1".to_owned(), (0..).zip(parts.concat()).collect())].into();
-        let record = Record { journals, queue_wait, ..Record::default() };
-        requests_end(&record, &Journal::at_the_end(&record)).1.concat()
+        let record = RunRecord { journals, queue_wait, ..RunRecord::default() };
+        requests_end(&record, &JournalIndex::at_the_end(&record)).violations.concat()
     };
     assert_eq!(flaws(&[&once, &end], size..size + 1), "");
     assert_eq!(flaws(&[&once], 0..size), "");
@@ -233,7 +244,7 @@ fn finds_a_request_that_stays_open_or_lands_twice() {
 
 #[test]
 fn finds_a_move_without_a_marker() {
-    let stray = Move { branch: MAIN.to_owned(), to: commit(9), after: 0, before: 1 };
+    let stray = ObservedMove { branch: MAIN.to_owned(), to: commit(9), after: 0, before: 1 };
     assert_eq!(broken_by(|it| it.moves.push(stray)), ["moves_have_markers"]);
 }
 
@@ -241,7 +252,7 @@ fn finds_a_move_without_a_marker() {
 fn finds_a_program_that_has_started_without_a_claim() {
     let mut record = record_of(&history());
     for line in ["", "id"] {
-        record.read_head("calls/second", line.to_owned(), (0, 1));
+        record.record_tip("calls/second", line.to_owned(), 0, 1);
     }
     assert_eq!(broken(&record), ["moves_have_markers"]);
     assert_eq!(summary::report(&record).calls.0, 1);
@@ -250,19 +261,19 @@ fn finds_a_program_that_has_started_without_a_claim() {
 #[test]
 fn finds_a_stale_status_only_if_it_was_asked_for_later() {
     assert_eq!(broken_by(|it| it.statuses[0].leaves -= 1), ["statuses_fresh"]);
-    let asked_early = |it: &mut Record| (it.statuses[0].asked, it.statuses[0].leaves) = (STEP_MS, 1);
+    let asked_early = |it: &mut RunRecord| (it.statuses[0].asked, it.statuses[0].leaves) = (STEP_MS, 1);
     assert!(broken_by(asked_early).is_empty());
 }
 
 #[test]
 fn finds_service_that_stops_or_stays_away_or_must_not_return() {
-    let kill = |target| Fault { kind: Kind::Kill, target };
+    let kill = |target| PlannedFault { kind: FaultKind::Kill, target };
     let with = |kind, ended| broken_by(|it| it.faults.push(fault(kind, ended)));
-    assert!(with(kill(Target::Sentinel), 5).is_empty());
-    assert_eq!(with(kill(Target::Follower), 5), ["service_goes_on"]);
-    assert_eq!(with(kill(Target::Sentinel), 9_000), ["service_returns"]);
-    assert_eq!(with(Fault::LAST, 5), ["service_returns"]);
-    assert!(with(Fault::LAST, 9_000).is_empty());
+    assert!(with(kill(FaultTarget::Sentinel), 5).is_empty());
+    assert_eq!(with(kill(FaultTarget::Follower), 5), ["service_goes_on"]);
+    assert_eq!(with(kill(FaultTarget::Sentinel), 9_000), ["service_returns"]);
+    assert_eq!(with(PlannedFault::LAST, 5), ["service_returns"]);
+    assert!(with(PlannedFault::LAST, 9_000).is_empty());
 }
 
 #[test]
@@ -270,7 +281,7 @@ fn the_page_begins_with_the_verdict_and_keeps_text_as_text() {
     let mut record = record_of(&history());
     record.organism = "<script>".to_owned();
     record.stall = Some("<script>".to_owned());
-    record.attempts[0].told = Err("<script>".to_owned());
+    record.attempts[0].answer = Err("<script>".to_owned());
     let page = page::page(&summary::report(&record)).into_string();
     assert!(page.contains("<body><header class=\"broken\"><h1>A promise was broken."));
     assert_eq!(page.matches("&lt;script&gt;").count(), 3);

@@ -43,16 +43,16 @@ pub(super) fn draw(report: &ChaosReport) -> Html {
                 @let from = x(fault.begun_at_ms);
                 @let to = x(fault.ended_at_ms);
                 rect.shade x=(from) y=(FAULTS_TOP) width=(round(to - from)) height=(BOTTOM - FAULTS_TOP) {}
-                (bar("fault", (from, to), FAULTS_TOP, &number.to_string(), &format!("{}: {}", fault.kind, fault.description)))
+                (bar("fault", from, to, FAULTS_TOP, &number.to_string(), &format!("{}: {}", fault.kind, fault.description)))
             }
             @for (leader, end) in report.leaders.iter().zip(leaders_end) {
                 @let title = format!("{} leads in term {}", leader.node, leader.term);
-                (bar("leader", (x(leader.at_ms), x(end)), LEADERS_TOP, &leader.node, &title))
+                (bar("leader", x(leader.at_ms), x(end), LEADERS_TOP, &leader.node, &title))
             }
             @for red in &report.reds {
                 @let latched = Decimal(red.at_ms.0 + red.latch_ms.unwrap_or_default().0);
                 @let title = format!("RED on {}: HOLD {}, latch {}", red.scope, span(red.hold_ms), span(red.latch_ms));
-                (bar("red", (x(red.at_ms), x(latched)), REDS_TOP, "", &title))
+                (bar("red", x(red.at_ms), x(latched), REDS_TOP, "", &title))
             }
             @for landing in &report.landings {
                 @let class = if landing.failure.is_none() { "landed" } else { "failed" };
@@ -65,7 +65,7 @@ pub(super) fn draw(report: &ChaosReport) -> Html {
     }
 }
 
-fn bar(class: &str, (from, to): (f64, f64), top: f64, label: &str, title: &str) -> Html {
+fn bar(class: &str, from: f64, to: f64, top: f64, label: &str, title: &str) -> Html {
     let width = round(to - from).max(2.0);
     html! {
         g {

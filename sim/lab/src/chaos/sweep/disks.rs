@@ -12,8 +12,8 @@ use redlatch_base::file::{self, FileError};
 use redlatch_client::{Failure, rosters};
 use tokio::process::Command;
 
-use super::cases::{KindOfFile, Party};
-use crate::chaos::office::Office;
+use super::cases::{KindOfFile, SweepParty};
+use crate::chaos::office::TeamWorkspace;
 use crate::chaos::system::{self, failed};
 
 pub(super) const VERIFIERS: [&str; 4] = ["v1", "v2", "v3", "v4"];
@@ -23,9 +23,9 @@ const DISK_BYTES: u64 = 16 << 30;
 const MARGIN_BYTES: u64 = 8 << 20;
 
 pub(super) struct Disks {
-    folders: Vec<(Party, PathBuf)>,
+    folders: Vec<(SweepParty, PathBuf)>,
     mounted: Vec<PathBuf>,
-    /// The fillers and locks that are in place.
+    /// The fillers and locks that exist.
     obstacles: RefCell<Vec<PathBuf>>,
     /// The files that were emptied last, with their earlier content.
     emptied: Vec<(PathBuf, Vec<u8>)>,
@@ -63,12 +63,13 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
 }
 
 impl Disks {
-    pub(super) fn of(office: &Office) -> Disks {
-        let gate = if office.has_forge() { "clients/gate/state/forge" } else { "repositories" };
-        let of_verifiers = VERIFIERS.map(|it| (Party::Verifiers, format!("verifiers/{it}/data/quarantine")));
-        let folders = [(Party::Gate, gate.to_owned()), (Party::Runner, "clients/runner/state".to_owned())];
+    pub(super) fn of(workspace: &TeamWorkspace) -> Disks {
+        let gate = if workspace.has_forge() { "clients/gate/state/forge" } else { "repositories" };
+        let of_verifiers =
+            VERIFIERS.map(|verifier| (SweepParty::Verifiers, format!("verifiers/{verifier}/data/quarantine")));
+        let folders = [(SweepParty::Gate, gate.to_owned()), (SweepParty::Runner, "clients/runner/state".to_owned())];
         let folders = folders.into_iter().chain(of_verifiers);
-        let folders = folders.map(|(party, it)| (party, office.path("organism").join(it))).collect();
+        let folders = folders.map(|(party, folder)| (party, workspace.path("organism").join(folder))).collect();
         Disks { folders, mounted: Vec::new(), obstacles: RefCell::default(), emptied: Vec::new() }
     }
 
@@ -93,17 +94,17 @@ impl Disks {
         Ok(())
     }
 
-    fn folders_of(&self, party: Party) -> impl Iterator<Item = &PathBuf> {
+    fn folders_of(&self, party: SweepParty) -> impl Iterator<Item = &PathBuf> {
         self.folders.iter().filter(move |(it, _)| *it == party).map(|(_, folder)| folder)
     }
 
     /// The newest file of each kind in one folder.
     fn newest(folder: &Path) -> BTreeMap<String, PathBuf> {
         let mut files = files_below(folder);
-        files.sort_by_cached_key(|it| it.metadata().and_then(|it| it.modified()).ok());
+        files.sort_by_cached_key(|file| file.metadata().and_then(|metadata| metadata.modified()).ok());
         // The name of the folder is part of a pattern, because it may be a repository.
-        let pattern = |it: &Path| pattern_of(it.strip_prefix(folder.parent().unwrap_or(folder)).unwrap_or(it));
-        files.into_iter().map(|it| (pattern(&it), it)).collect()
+        let pattern = |file: &Path| pattern_of(file.strip_prefix(folder.parent().unwrap_or(folder)).unwrap_or(file));
+        files.into_iter().map(|file| (pattern(&file), file)).collect()
     }
 
     /// The kinds of files that outlast a job. A runner's work does not: each start begins in a new folder.
@@ -111,18 +112,19 @@ impl Disks {
         let kinds = self.folders.iter().flat_map(|(party, folder)| {
             Disks::newest(folder).into_keys().map(|pattern| KindOfFile { party: *party, pattern })
         });
-        let kinds = kinds.filter(|it| !it.pattern.contains("/.*/") && !Path::new(&it.pattern).ends_with(rosters::FILE));
+        let kinds =
+            kinds.filter(|kind| !kind.pattern.contains("/.*/") && !Path::new(&kind.pattern).ends_with(rosters::FILE));
         let kinds = BTreeSet::from_iter(kinds);
         if kinds.is_empty() { Err(failed("the services have left no files")) } else { Ok(kinds) }
     }
 
     fn files_of(&self, kind: &KindOfFile) -> Vec<PathBuf> {
-        self.folders_of(kind.party).filter_map(|it| Disks::newest(it).remove(&kind.pattern)).collect()
+        self.folders_of(kind.party).filter_map(|folder| Disks::newest(folder).remove(&kind.pattern)).collect()
     }
 
-    pub(super) async fn fill(&self, party: Party) -> Result<(), Failure> {
+    pub(super) async fn fill(&self, party: SweepParty) -> Result<(), Failure> {
         for folder in self.folders_of(party) {
-            let space = rustix::fs::statvfs(folder).map_err(|it| FileError::io("measure", folder)(it.into()))?;
+            let space = rustix::fs::statvfs(folder).map_err(|error| FileError::io("measure", folder)(error.into()))?;
             resize(folder, (space.f_blocks - space.f_bfree) * space.f_frsize + MARGIN_BYTES).await?;
             let path = folder.join("filler");
             let mut filler = std::fs::File::create(&path).map_err(FileError::io("create", &path))?;
@@ -167,7 +169,9 @@ impl Disks {
 
     /// Repairs the emptied files that are still empty.
     pub(super) fn refill(&mut self) -> Result<(), Failure> {
-        for (path, content) in self.emptied.drain(..).filter(|(it, _)| it.metadata().is_ok_and(|it| it.len() == 0)) {
+        for (path, content) in
+            self.emptied.drain(..).filter(|(path, _)| path.metadata().is_ok_and(|metadata| metadata.len() == 0))
+        {
             std::fs::write(&path, content).map_err(FileError::io("write", &path))?;
         }
         Ok(())

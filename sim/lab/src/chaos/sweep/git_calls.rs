@@ -1,4 +1,4 @@
-//! Puts a script in git's place for all parties, counts their calls, and lets one call fail.
+//! Replaces git by a script for all parties, counts their calls, and lets one call fail.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -8,9 +8,9 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::escape::shell_word;
 use redlatch_client::{Failure, environment};
 
-use super::cases::{Call, Party};
+use super::cases::{FailingCall, SweepParty};
 use super::disks::VERIFIERS;
-use crate::chaos::office::Office;
+use crate::chaos::office::TeamWorkspace;
 use crate::chaos::system::failed;
 
 const SCRIPT: &str = include_str!("git.sh");
@@ -20,12 +20,12 @@ pub(super) struct GitCalls {
 }
 
 impl GitCalls {
-    pub(super) fn of(office: &Office) -> GitCalls {
-        GitCalls { folder: office.path("git-calls") }
+    pub(super) fn of(workspace: &TeamWorkspace) -> GitCalls {
+        GitCalls { folder: workspace.path("git-calls") }
     }
 
     /// Takes effect at the next start of the services.
-    pub(super) fn install(&self, office: &mut Office) -> Result<(), Failure> {
+    pub(super) fn install(&self, workspace: &mut TeamWorkspace) -> Result<(), Failure> {
         let usual = environment::variable("PATH").unwrap_or_default();
         let real = std::env::split_paths(&usual).map(|it| it.join("git")).find(|it| it.is_file());
         let real = shell_word(&real.ok_or_else(|| failed("git is not installed"))?.to_string_lossy());
@@ -38,12 +38,12 @@ impl GitCalls {
         let search_path = format!("{folder}:{}", usual.to_string_lossy());
         for verifier in VERIFIERS {
             // A verifier ignores its own `PATH`.
-            let settings = office.path(&format!("organism/verifiers/{verifier}/verifier.toml"));
+            let settings = workspace.path(&format!("organism/verifiers/{verifier}/verifier.toml"));
             let section = format!("[evaluate.git]\nsearch_path = {search_path:?}\n");
             let text = String::from_utf8_lossy(&file::read_file(&settings)?).replace("[evaluate.git]\n", &section);
             file::replace_file(&settings, text.as_bytes(), Access::Public)?;
         }
-        office.search_in(search_path.into());
+        workspace.search_in(search_path.into());
         Ok(())
     }
 
@@ -53,31 +53,31 @@ impl GitCalls {
 
     /// Starts to count from zero.
     pub(super) fn forget(&self) -> Result<(), Failure> {
-        let marks = self.folder.join("failed");
-        if marks.exists() {
-            std::fs::remove_dir_all(&marks).map_err(FileError::io("remove", &marks))?;
+        let failed_calls = self.folder.join("failed");
+        if failed_calls.exists() {
+            std::fs::remove_dir_all(&failed_calls).map_err(FileError::io("remove", &failed_calls))?;
         }
-        std::fs::create_dir_all(&marks).map_err(FileError::io("create", &marks))?;
+        std::fs::create_dir_all(&failed_calls).map_err(FileError::io("create", &failed_calls))?;
         self.write("calls", "")
     }
 
     /// How often each party has called each command. Of the verifiers, the one with the most calls counts.
-    pub(super) fn counts(&self) -> Result<BTreeMap<(Party, String), usize>, Failure> {
+    pub(super) fn counts(&self) -> Result<BTreeMap<(SweepParty, String), usize>, Failure> {
         let log = file::read_file(&self.folder.join("calls"))?;
         let log = String::from_utf8_lossy(&log);
         let mut counts = BTreeMap::new();
         for line in log.lines() {
             let [party, _host, name] = Vec::from_iter(line.split_whitespace())[..] else { continue };
-            let Some(party) = Party::ALL.into_iter().find(|it| it.word() == party) else { continue };
+            let Some(party) = SweepParty::ALL.into_iter().find(|it| it.word() == party) else { continue };
             let count: &mut usize = counts.entry((party, name.to_owned())).or_default();
             *count = log.lines().filter(|it| *it == line).count().max(*count);
         }
         Ok(counts)
     }
 
-    pub(super) fn arm(&self, Call { party, name, nth, way }: &Call) -> Result<(), Failure> {
+    pub(super) fn arm(&self, FailingCall { party, name, nth, mode }: &FailingCall) -> Result<(), Failure> {
         self.forget()?;
-        self.write("armed", &format!("{} {name} {nth} {}\n", party.word(), way.word()))
+        self.write("armed", &format!("{} {name} {nth} {}\n", party.word(), mode.word()))
     }
 
     pub(super) fn disarm(&self) -> Result<(), Failure> {
@@ -86,7 +86,7 @@ impl GitCalls {
 
     /// Whether the armed call has come.
     pub(super) fn has_failed(&self) -> Result<bool, Failure> {
-        let marks = self.folder.join("failed");
-        Ok(std::fs::read_dir(&marks).map_err(FileError::io("read", &marks))?.next().is_some())
+        let failed_calls = self.folder.join("failed");
+        Ok(std::fs::read_dir(&failed_calls).map_err(FileError::io("read", &failed_calls))?.next().is_some())
     }
 }

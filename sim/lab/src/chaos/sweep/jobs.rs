@@ -16,10 +16,10 @@ use redlatch_client::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use super::cases::Job;
-use super::{STATUS_INTERVAL, STATUS_PATIENCE};
-use crate::chaos::office::contents::Files;
-use crate::chaos::office::{Office, PATIENCE, POLL_INTERVAL, SHARED, text};
+use super::cases::SweepJob;
+use super::{STATUS_INTERVAL, STATUS_TIMEOUT};
+use crate::chaos::office::contents::BlobsByPath;
+use crate::chaos::office::{POLL_INTERVAL, SHARED_TREE, TeamWorkspace, WAIT_TIMEOUT, text};
 use crate::chaos::system::{self, failed};
 
 /// An agent that lands alone.
@@ -30,33 +30,33 @@ const SUPERVISED: &str = "dave";
 const LARGE_BYTES: usize = 300_000;
 const SMALL_BYTES: usize = 16;
 const RECEIPTS: &str = "refs/redlatch/receipts";
-pub(super) const GATED: &str = "organism/repositories/demo.git";
+pub(super) const GATED_REPOSITORY: &str = "organism/repositories/demo.git";
 const BACKUP: &str = "../backup";
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) struct Jobs<'a> {
-    pub(super) office: &'a Office,
+pub(super) struct JobDriver<'a> {
+    pub(super) workspace: &'a TeamWorkspace,
     /// Names the files of this job.
     pub(super) number: u64,
 }
 
-pub(super) struct Prepared {
-    job: Job,
-    /// The head of the branch before the work.
-    head: String,
+pub(super) struct PreparedSweepJob {
+    job: SweepJob,
+    /// The tip of the branch before the work.
+    tip: String,
     /// The files that the branch must have afterwards.
-    expected: Files,
+    expected: BlobsByPath,
     /// The entry of the request to approve or to roll back.
     entry: Value,
     /// The commit of the published receipts before the work. `None` if there are none yet.
     receipts: Option<String>,
 }
 
-/// Repeats `look` until it finds something. `what` says what has not happened, if patience runs out.
-async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Result<Option<T>, Failure>) -> Result<T, Failure> {
+/// Repeats `poll` until it finds something. `what` says what has not happened, after a timeout.
+async fn until<T>(what: &str, mut poll: impl AsyncFnMut() -> Result<Option<T>, Failure>) -> Result<T, Failure> {
     let begun = Monotonic::now();
-    while begun.elapsed() < PATIENCE {
-        if let Some(found) = look().await? {
+    while begun.elapsed() < WAIT_TIMEOUT {
+        if let Some(found) = poll().await? {
             return Ok(found);
         }
         world::sleep(POLL_INTERVAL.max(begun.elapsed() / 10).min(STATUS_INTERVAL)).await;
@@ -65,23 +65,25 @@ async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Result<Option<T>, F
 }
 
 /// Runs the tool until it succeeds, and returns its answer.
-async fn insist(office: &Office, place: &str, words: &str) -> Result<Value, Failure> {
+async fn run_until_success(workspace: &TeamWorkspace, work_tree: &str, arguments: &str) -> Result<Value, Failure> {
     let begun = Monotonic::now();
     loop {
-        let output = system::output(&mut office.command(place, &format!("-o json {words}"))).await?;
+        let output = system::output(&mut workspace.command(work_tree, &format!("-o json {arguments}"))).await?;
         let messages = String::from_utf8_lossy(&output.stderr);
         match (output.status.code(), serde_json::from_slice(&output.stdout)) {
             (Some(0), Ok(answer)) => return Ok(answer),
-            (Some(3), _) => return Err(failed(format!("redlatch {words} is refused: {}", messages.trim()))),
-            _ if begun.elapsed() > PATIENCE => return Err(failed(format!("redlatch {words}: {}", messages.trim()))),
+            (Some(3), _) => return Err(failed(format!("redlatch {arguments} is refused: {}", messages.trim()))),
+            _ if begun.elapsed() > WAIT_TIMEOUT => {
+                return Err(failed(format!("redlatch {arguments}: {}", messages.trim())));
+            }
             _ => world::sleep(RETRY_PAUSE).await,
         }
     }
 }
 
 /// What keeps `status` from being green.
-pub(super) async fn problems(office: &Office) -> Result<Vec<String>, Failure> {
-    let output = system::output(&mut office.command(SHARED, "-o json status")).await?;
+pub(super) async fn problems(workspace: &TeamWorkspace) -> Result<Vec<String>, Failure> {
+    let output = system::output(&mut workspace.command(SHARED_TREE, "-o json status")).await?;
     let status: Value = serde_json::from_slice(&output.stdout).map_err(|it| failed(format!("status: {it}")))?;
     if status["state"] == "green" {
         return Ok(Vec::new());
@@ -91,72 +93,73 @@ pub(super) async fn problems(office: &Office) -> Result<Vec<String>, Failure> {
 }
 
 /// Ends every open request, and every stop.
-pub(super) async fn withdraw_all(office: &Office) -> Result<(), Failure> {
-    for entry in office.answer("queue").await?["entries"].as_array().into_iter().flatten() {
-        office.ask(&format!("--as {} queue remove {}", text(&entry["agent"]), text(&entry["request"]))).await?;
+pub(super) async fn withdraw_all(workspace: &TeamWorkspace) -> Result<(), Failure> {
+    for entry in workspace.answer("queue").await?["entries"].as_array().into_iter().flatten() {
+        workspace.ask(&format!("--as {} queue remove {}", text(&entry["agent"]), text(&entry["request"]))).await?;
     }
-    if office.answer("governance").await?["grounds"][0].is_null() { Ok(()) } else { end_stops(office).await }
+    if workspace.answer("governance").await?["grounds"][0].is_null() { Ok(()) } else { end_stops(workspace).await }
 }
 
-async fn end_stops(office: &Office) -> Result<(), Failure> {
-    until("the stop cannot be reset", async || Ok(office.reset().await.ok())).await?;
-    office.restore_grants().await
+async fn end_stops(workspace: &TeamWorkspace) -> Result<(), Failure> {
+    until("the stop cannot be reset", async || Ok(workspace.reset().await.ok())).await?;
+    workspace.restore_grants().await
 }
 
 /// Saves the journal under `wrapper`, into the folder of all earlier backups. A failure must spoil none of them.
-pub(super) async fn back_up(office: &Office, wrapper: &[OsString]) -> Result<(), Failure> {
+pub(super) async fn back_up(workspace: &TeamWorkspace, wrapper: &[OsString]) -> Result<(), Failure> {
     let save = format!("snapshot save {BACKUP}");
     let verify = format!("snapshot verify {BACKUP}");
-    office.answer(&save).await?;
-    system::output(&mut office.wrapped(SHARED, wrapper, &save)).await?;
-    office.answer(&verify).await?;
-    office.answer(&save).await?;
-    office.answer(&verify).await.map(drop)
+    workspace.answer(&save).await?;
+    system::output(&mut workspace.wrapped(SHARED_TREE, wrapper, &save)).await?;
+    workspace.answer(&verify).await?;
+    workspace.answer(&save).await?;
+    workspace.answer(&verify).await.map(drop)
 }
 
 /// Restores a new backup under `wrapper`, and repeats the command if it fails.
-pub(super) async fn restore(office: &mut Office, wrapper: &[OsString]) -> Result<(), Failure> {
-    let head = office.head().await?;
-    office.answer(&format!("snapshot save {BACKUP}")).await?;
-    office.stop().await;
+pub(super) async fn restore(workspace: &mut TeamWorkspace, wrapper: &[OsString]) -> Result<(), Failure> {
+    let tip = workspace.tip().await?;
+    workspace.answer(&format!("snapshot save {BACKUP}")).await?;
+    workspace.stop().await;
     let restore = format!("restore {BACKUP} --yes");
     // Strace ends only after all children of the command.
-    let troubled = world::timeout(PATIENCE, system::output(&mut office.wrapped(SHARED, wrapper, &restore))).await;
+    let troubled =
+        world::timeout(WAIT_TIMEOUT, system::output(&mut workspace.wrapped(SHARED_TREE, wrapper, &restore))).await;
     if !troubled.map_err(|_| failed("the restore hangs, or has left a process running"))??.status.success() {
-        system::succeed(&mut office.command(SHARED, &restore)).await?;
+        system::succeed(&mut workspace.command(SHARED_TREE, &restore)).await?;
     }
-    office.spawn()?;
-    until("the stop of the restore cannot be reset", async || Ok(office.reset().await.ok())).await?;
-    office.until_ready().await?;
-    office.restore_grants().await?;
-    if office.head().await? == head { Ok(()) } else { Err(failed("the restore has moved the branch")) }
+    workspace.spawn()?;
+    until("the stop of the restore cannot be reset", async || Ok(workspace.reset().await.ok())).await?;
+    workspace.until_ready().await?;
+    workspace.restore_grants().await?;
+    if workspace.tip().await? == tip { Ok(()) } else { Err(failed("the restore has moved the branch")) }
 }
 
-impl Jobs<'_> {
+impl JobDriver<'_> {
     /// Commits a new file on `base`. A large file replaces the earlier large ones. Returns the branch's files after that.
-    async fn commit(&self, agent: &str, base: &str, bytes: usize) -> Result<Files, Failure> {
-        let Jobs { office, number } = self;
-        office.git(agent, &format!("reset -q --hard {base}")).await?;
+    async fn commit(&self, agent: &str, base: &str, bytes: usize) -> Result<BlobsByPath, Failure> {
+        let JobDriver { workspace, number } = self;
+        workspace.git(agent, &format!("reset -q --hard {base}")).await?;
         if bytes == LARGE_BYTES {
-            office.git(agent, &format!("rm -q --ignore-unmatch -- *-{LARGE_BYTES}.txt")).await?;
+            workspace.git(agent, &format!("rm -q --ignore-unmatch -- *-{LARGE_BYTES}.txt")).await?;
         }
         let name = format!("{number}-{agent}-{bytes}.txt");
         let mut content = vec![0; bytes];
         ChaCha20Rng::seed_from_u64(number * 2 + u64::from(agent == TRUSTED)).fill_bytes(&mut content);
         let lines = content.chunks(1_000).map(|it| hex::encode(it) + "\n");
-        office.write(agent, &name, &String::from_iter(lines))?;
-        office.git(agent, "add --all").await?;
-        office.git(agent, &format!("commit -q -m {name}")).await?;
+        workspace.write(agent, &name, &String::from_iter(lines))?;
+        workspace.git(agent, "add --all").await?;
+        workspace.git(agent, &format!("commit -q -m {name}")).await?;
         self.files_after(agent).await
     }
 
     /// The files that the branch has once the agent's last commit has landed.
-    async fn files_after(&self, agent: &str) -> Result<Files, Failure> {
-        let office = self.office;
-        let commit = office.git(agent, "rev-parse HEAD").await?;
-        let before = office.files(&format!("{commit}~")).await?;
-        let after = office.files(&commit).await?;
-        let mut files = office.files(&office.head().await?).await?;
+    async fn files_after(&self, agent: &str) -> Result<BlobsByPath, Failure> {
+        let workspace = self.workspace;
+        let commit = workspace.git(agent, "rev-parse HEAD").await?;
+        let before = workspace.files(&format!("{commit}~")).await?;
+        let after = workspace.files(&commit).await?;
+        let mut files = workspace.files(&workspace.tip().await?).await?;
         files.retain(|path, _| before.get(path) == after.get(path));
         files.extend(after.into_iter().filter(|(path, blob)| before.get(path) != Some(blob)));
         Ok(files)
@@ -164,18 +167,18 @@ impl Jobs<'_> {
 
     async fn ask(&self, agent: &str, method: &str) -> Result<String, Failure> {
         let land = format!("--as {agent} land --ref main --ask {method} --detach");
-        Ok(text(&insist(self.office, agent, &land).await?["request"]))
+        Ok(text(&run_until_success(self.workspace, agent, &land).await?["request"]))
     }
 
     /// Waits until the request has ended, or waits for persons. `approved` is a review that they have answered.
     async fn settle(&self, request: &str, approved: &Value) -> Result<Value, Failure> {
-        let is_settled = |it: &Value| it["state"] == "persons" && it["intent"] != *approved;
+        let is_settled = |entry: &Value| entry["state"] == "persons" && entry["intent"] != *approved;
         until("the request does not end", async || {
-            let queue = self.office.answer("queue").await?;
+            let queue = self.workspace.answer("queue").await?;
             let open = queue["entries"].as_array().into_iter().flatten().find(|it| it["request"] == request);
             match open {
                 Some(entry) => Ok(Some(entry.clone()).filter(is_settled)),
-                None => self.office.answer(&format!("queue show {request}")).await.map(Some),
+                None => self.workspace.answer(&format!("queue show {request}")).await.map(Some),
             }
         })
         .await
@@ -194,136 +197,144 @@ impl Jobs<'_> {
 
     async fn land_small(&self) -> Result<Value, Failure> {
         let receipts = self.receipts().await;
-        self.commit(TRUSTED, &self.office.head().await?, SMALL_BYTES).await?;
+        self.commit(TRUSTED, &self.workspace.tip().await?, SMALL_BYTES).await?;
         let entry = self.until_landed(&self.ask(TRUSTED, "--rebase").await?, &Value::Null).await?;
         self.until_published(receipts.as_deref()).await?;
         Ok(entry)
     }
 
     async fn receipts(&self) -> Option<String> {
-        self.office.fetch(RECEIPTS).await.ok()
+        self.workspace.fetch(RECEIPTS).await.ok()
     }
 
     /// Waits for new receipts, which must continue the history of the `earlier` ones.
     async fn until_published(&self, earlier: Option<&str>) -> Result<(), Failure> {
         let Some(earlier) = earlier else { return Ok(()) };
         let newer = until("no receipts are published", async || Ok(self.receipts().await.filter(|it| it != earlier)));
-        if self.office.contains(&newer.await?, earlier).await? {
+        if self.workspace.contains(&newer.await?, earlier).await? {
             Ok(())
         } else {
             Err(failed("the history of the receipts is lost"))
         }
     }
 
-    pub(super) async fn prepare(&self, job: Job) -> Result<Prepared, Failure> {
-        let office = self.office;
-        let head = office.head().await?;
+    pub(super) async fn prepare(&self, job: SweepJob) -> Result<PreparedSweepJob, Failure> {
+        let workspace = self.workspace;
+        let tip = workspace.tip().await?;
         let (expected, entry) = match job {
-            Job::Landing => (self.commit(TRUSTED, &format!("{head}~"), LARGE_BYTES).await?, Value::Null),
-            Job::Approval => {
-                self.commit(SUPERVISED, &head, SMALL_BYTES).await?;
+            SweepJob::Landing => (self.commit(TRUSTED, &format!("{tip}~"), LARGE_BYTES).await?, Value::Null),
+            SweepJob::Approval => {
+                self.commit(SUPERVISED, &tip, SMALL_BYTES).await?;
                 let request = self.ask(SUPERVISED, "--rebase").await?;
                 self.settle(&request, &Value::Null).await?;
                 self.land_small().await?;
                 (self.files_after(SUPERVISED).await?, self.settle(&request, &Value::Null).await?)
             }
-            Job::Rollback => (office.files(&head).await?, self.land_small().await?),
-            Job::Alarm | Job::Backup | Job::Restore => (office.files(&head).await?, Value::Null),
+            SweepJob::Rollback => (workspace.files(&tip).await?, self.land_small().await?),
+            SweepJob::Alarm | SweepJob::Backup | SweepJob::Restore => (workspace.files(&tip).await?, Value::Null),
         };
-        Ok(Prepared { job, head: office.head().await?, expected, entry, receipts: self.receipts().await })
+        Ok(PreparedSweepJob { job, tip: workspace.tip().await?, expected, entry, receipts: self.receipts().await })
     }
 
-    pub(super) async fn work(&self, Prepared { job, head, entry, .. }: &Prepared) -> Result<(), Failure> {
-        let office = self.office;
+    pub(super) async fn work(
+        &self,
+        PreparedSweepJob { job, tip, entry, .. }: &PreparedSweepJob,
+    ) -> Result<(), Failure> {
+        let workspace = self.workspace;
         let intent = text(&entry["intent"]);
         match job {
-            Job::Landing => self.until_landed(&self.ask(TRUSTED, "--squash").await?, &Value::Null).await.map(drop),
-            Job::Approval => {
-                insist(office, SHARED, &format!("approve --yes {intent}")).await?;
+            SweepJob::Landing => self.until_landed(&self.ask(TRUSTED, "--squash").await?, &Value::Null).await.map(drop),
+            SweepJob::Approval => {
+                run_until_success(workspace, SHARED_TREE, &format!("approve --yes {intent}")).await?;
                 self.until_landed(&text(&entry["request"]), &entry["intent"]).await.map(drop)
             }
-            Job::Rollback => {
-                insist(office, SHARED, &format!("red raise --scope intent:{intent} --verb rollback --reason no"))
-                    .await?;
+            SweepJob::Rollback => {
+                run_until_success(
+                    workspace,
+                    SHARED_TREE,
+                    &format!("red raise --scope intent:{intent} --verb rollback --reason no"),
+                )
+                .await?;
                 until("the rollback does not move the branch", async || {
-                    Ok(office.head().await.ok().filter(|it| it != head))
+                    Ok(workspace.tip().await.ok().filter(|it| it != tip))
                 })
                 .await?;
-                end_stops(office).await
+                end_stops(workspace).await
             }
-            Job::Alarm => self.move_past_the_gate(head).await,
-            Job::Backup | Job::Restore => Ok(()),
+            SweepJob::Alarm => self.move_past_the_gate(tip).await,
+            SweepJob::Backup | SweepJob::Restore => Ok(()),
         }
     }
 
-    pub(super) async fn check(&self, prepared: &Prepared) -> Result<(), Failure> {
-        let office = self.office;
-        if prepared.job == Job::Alarm {
-            return self.move_by_hand(&prepared.head);
+    pub(super) async fn check(&self, prepared: &PreparedSweepJob) -> Result<(), Failure> {
+        let workspace = self.workspace;
+        if prepared.job == SweepJob::Alarm {
+            return self.move_by_hand(&prepared.tip);
         }
-        let head = office.head().await?;
-        if office.files(&head).await? != prepared.expected {
-            return Err(failed(format!("the branch at {head} has other files than the job has asked for")));
+        let tip = workspace.tip().await?;
+        if workspace.files(&tip).await? != prepared.expected {
+            return Err(failed(format!("the branch at {tip} has other files than the job has asked for")));
         }
-        let added = office.commits(&prepared.head, &head).await?.len();
-        if added != usize::from(prepared.job != Job::Rollback || office.has_forge()) {
+        let added = workspace.commits(&prepared.tip, &tip).await?.len();
+        if added != usize::from(prepared.job != SweepJob::Rollback || workspace.has_forge()) {
             return Err(failed(format!("the job has added {added} commits to the branch")));
         }
         self.until_published(prepared.receipts.as_deref()).await
     }
 
-    /// Sets the branch as an administrator of the repository can, and starts the gate's next round.
+    /// Sets the branch as an administrator of the repository can, and starts the gate's next pass.
     fn move_by_hand(&self, commit: &str) -> Result<(), Failure> {
         // Git would refuse under some troubles. An existing file can be overwritten even on a full disk.
-        let branch = self.office.path(GATED).join("refs/heads/main");
+        let branch = self.workspace.path(GATED_REPOSITORY).join("refs/heads/main");
         let opened = std::fs::File::options().write(true).create(true).truncate(false).open(&branch);
-        let written = opened.and_then(|mut it| it.write_all(format!("{commit}\n").as_bytes()));
+        let written = opened.and_then(|mut file| file.write_all(format!("{commit}\n").as_bytes()));
         written.map_err(FileError::io("write", &branch))?;
-        self.start_round()
+        self.wake_gate()
     }
 
-    fn start_round(&self) -> Result<(), Failure> {
-        let gate = file::read_file(&self.office.path("organism/run/gate.pid"))?;
+    fn wake_gate(&self) -> Result<(), Failure> {
+        let gate = file::read_file(&self.workspace.path("organism/run/gate.pid"))?;
         let gate = String::from_utf8_lossy(&gate).trim().parse().ok().and_then(Pid::from_raw);
         let gate = gate.ok_or_else(|| failed("the git gate has no process id"))?;
-        kill_process(gate, Signal::HUP).map_err(|it| failed(format!("cannot reach the git gate: {it}")))
+        kill_process(gate, Signal::HUP).map_err(|error| failed(format!("cannot reach the git gate: {error}")))
     }
 
-    /// Moves the branch back while the gate has refs to prune in every round, as on a busy branch.
-    async fn move_past_the_gate(&self, head: &str) -> Result<(), Failure> {
-        let office = self.office;
-        let settings = office.path("organism/clients/gate/gate.toml");
+    /// Moves the branch back while the gate has refs to prune in every pass, as on a busy branch.
+    async fn move_past_the_gate(&self, tip: &str) -> Result<(), Failure> {
+        let workspace = self.workspace;
+        let settings = workspace.path("organism/clients/gate/gate.toml");
         let usual = file::read_file(&settings)?;
         let lines = String::from_utf8_lossy(&usual);
         let others = lines.split_inclusive('\n').filter(|it| !it.starts_with("unused_refs_ms"));
         let busy = String::from_iter(["unused_refs_ms = 1\n"].into_iter().chain(others));
         file::replace_file(&settings, busy.as_bytes(), Access::Public)?;
-        let noticed = self.until_drift_shows(head).await;
+        let noticed = self.until_drift_shows(tip).await;
         file::replace_file(&settings, &usual, Access::Public)?;
         noticed
     }
 
-    async fn until_drift_shows(&self, head: &str) -> Result<(), Failure> {
-        let office = self.office;
-        let parent = office.git(SHARED, &format!("rev-parse {head}~")).await?;
+    async fn until_drift_shows(&self, tip: &str) -> Result<(), Failure> {
+        let workspace = self.workspace;
+        let parent = workspace.git(SHARED_TREE, &format!("rev-parse {tip}~")).await?;
         let begun = Monotonic::now();
-        for round in 0.. {
+        for pass in 0.. {
             let upload = async {
-                let commit =
-                    office.git(GATED, &format!("commit-tree -m {}-{round} {head}^{{tree}}", self.number)).await?;
-                office.git(GATED, &format!("update-ref refs/redlatch/candidate/{commit} {commit}")).await
+                let commit = workspace
+                    .git(GATED_REPOSITORY, &format!("commit-tree -m {}-{pass} {tip}^{{tree}}", self.number))
+                    .await?;
+                workspace.git(GATED_REPOSITORY, &format!("update-ref refs/redlatch/candidate/{commit} {commit}")).await
             };
             upload.await.ignore("the trouble may prevent uploads");
-            if round == 3 {
+            if pass == 3 {
                 self.move_by_hand(&parent)?;
             }
-            self.start_round()?;
+            self.wake_gate()?;
             world::sleep(STATUS_INTERVAL).await;
-            if round >= 3 && !problems(office).await?.is_empty() {
+            if pass >= 3 && !problems(workspace).await?.is_empty() {
                 break;
             }
-            if begun.elapsed() > STATUS_PATIENCE / 2 {
-                self.move_by_hand(head)?;
+            if begun.elapsed() > STATUS_TIMEOUT / 2 {
+                self.move_by_hand(tip)?;
                 return Err(failed("the branch has moved past the git gate, but status is green"));
             }
         }

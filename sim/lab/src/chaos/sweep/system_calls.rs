@@ -6,8 +6,8 @@ use std::ffi::OsString;
 use redlatch_base::file;
 use redlatch_client::Failure;
 
-use super::cases::{Call, Way};
-use crate::chaos::office::Office;
+use super::cases::{CallFailureMode, FailingCall};
+use crate::chaos::office::TeamWorkspace;
 
 /// The calls that change a disk. A `?` marks those that some processors lack. `write` is left out, because it also
 /// serves sockets; a full disk fails the `fsync` that follows it.
@@ -15,24 +15,24 @@ const OPERATIONS: &str = "?mkdir,mkdirat,?rename,?renameat,renameat2,?link,linka
 const TRACE: &str = "trace";
 
 /// The wrapper that records the operations of a command.
-pub(super) fn recording(office: &Office) -> Vec<OsString> {
+pub(super) fn recording(workspace: &TeamWorkspace) -> Vec<OsString> {
     let words = ["strace", "-f", "-qq", "-e", &format!("trace={OPERATIONS}"), "-o"].map(OsString::from);
-    [&words[..], &[office.path(TRACE).into()]].concat()
+    [&words[..], &[workspace.path(TRACE).into()]].concat()
 }
 
 /// The wrapper that also lets this call fail. Strace counts the calls of each thread by themselves.
-pub(super) fn failing(office: &Office, Call { name, nth, way, .. }: &Call) -> Vec<OsString> {
-    let effect = if *way == Way::NoSpace { "error=ENOSPC" } else { "signal=KILL" };
-    [recording(office), vec!["-e".into(), format!("inject={name}:{effect}:when={nth}").into()]].concat()
+pub(super) fn failing(workspace: &TeamWorkspace, FailingCall { name, nth, mode, .. }: &FailingCall) -> Vec<OsString> {
+    let effect = if *mode == CallFailureMode::NoSpace { "error=ENOSPC" } else { "signal=KILL" };
+    [recording(workspace), vec!["-e".into(), format!("inject={name}:{effect}:when={nth}").into()]].concat()
 }
 
-fn trace(office: &Office) -> Result<String, Failure> {
-    Ok(String::from_utf8_lossy(&file::read_file(&office.path(TRACE))?).into_owned())
+fn trace(workspace: &TeamWorkspace) -> Result<String, Failure> {
+    Ok(String::from_utf8_lossy(&file::read_file(&workspace.path(TRACE))?).into_owned())
 }
 
 /// For each operation, the most calls that one thread has made.
-pub(super) fn counts(office: &Office) -> Result<BTreeMap<String, usize>, Failure> {
-    let trace = trace(office)?;
+pub(super) fn counts(workspace: &TeamWorkspace) -> Result<BTreeMap<String, usize>, Failure> {
+    let trace = trace(workspace)?;
     let mut of_threads = BTreeMap::<(&str, &str), usize>::new();
     for line in trace.lines() {
         let call = line.split_once('(').and_then(|(start, _)| start.split_once(' '));
@@ -50,7 +50,7 @@ pub(super) fn counts(office: &Office) -> Result<BTreeMap<String, usize>, Failure
 }
 
 /// Whether the call that was to fail has come.
-pub(super) fn has_failed(office: &Office) -> Result<bool, Failure> {
-    let trace = trace(office)?;
+pub(super) fn has_failed(workspace: &TeamWorkspace) -> Result<bool, Failure> {
+    let trace = trace(workspace)?;
     Ok(trace.contains("(INJECTED)") || trace.contains("killed by SIGKILL"))
 }

@@ -1,15 +1,13 @@
-//! The moves of the agents in `redlatch chaos --week`: they commit, pull, take over each other's work, and ask for
+//! The actions of the agents in `redlatch chaos --week`: they commit, pull, take over each other's work, and ask for
 //! landings. The agents are careless: they keep building on whatever is in their work tree, even after a refusal.
-//!
-//! A *change* is one file, named after the step that has added it. "The branch" is the protected branch `main`.
 
 use std::process::Stdio;
 
 use redlatch_base::Ignore;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use super::judge::Request;
-use super::{Halt, Week};
+use super::judge::WeekRequest;
+use super::{EarlyEnd, Week};
 use crate::chaos::office::{AGENTS, text};
 use crate::chaos::system::{self, failed};
 
@@ -26,54 +24,54 @@ fn content(change: &str, lines: u64) -> String {
 }
 
 impl Week {
-    pub(super) async fn add(&mut self, agent: &'static str) -> Result<(), Halt> {
+    pub(super) async fn add(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
         let change = self.step.to_string();
-        self.office.write(agent, &format!("{change}.txt"), &content(&change, LINES))?;
+        self.workspace.write(agent, &format!("{change}.txt"), &content(&change, LINES))?;
         self.commit(agent, &format!("adds {change}"), "").await
     }
 
-    pub(super) async fn delete(&mut self, agent: &'static str) -> Result<(), Halt> {
+    pub(super) async fn delete(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
         let Some(file) = self.recent_file(agent).await? else { return Ok(()) };
-        self.office.git(agent, &format!("rm -q {file}")).await?;
+        self.workspace.git(agent, &format!("rm -q {file}")).await?;
         // Agents often do two things in one commit.
-        if self.below(2) == 0 {
+        if self.random_below(2) == 0 {
             return self.add(agent).await;
         }
         self.commit(agent, &format!("deletes {file}"), "").await
     }
 
-    pub(super) async fn rename(&mut self, agent: &'static str) -> Result<(), Halt> {
+    pub(super) async fn rename(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
         let Some(file) = self.recent_file(agent).await? else { return Ok(()) };
         let name = format!("{}.{}.txt", super::judge::change_of(&file), self.step);
-        self.office.git(agent, &format!("mv {file} {name}")).await?;
+        self.workspace.git(agent, &format!("mv {file} {name}")).await?;
         self.commit(agent, &format!("renames {file} to {name}"), "").await
     }
 
     /// Adds a line to the file that the agent's last commit has added, and amends that commit. Does nothing if the
     /// commit is already on the branch, or does anything other than add one file.
-    pub(super) async fn amend(&mut self, agent: &'static str) -> Result<(), Halt> {
-        let head = self.office.git(agent, "rev-parse HEAD").await?;
-        let commits = self.office.commits(&self.office.head().await?, &head).await?;
+    pub(super) async fn amend(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
+        let tip = self.workspace.git(agent, "rev-parse HEAD").await?;
+        let commits = self.workspace.commits(&self.workspace.tip().await?, &tip).await?;
         let Some(file) = commits.last().and_then(|it| it.added_file()) else { return Ok(()) };
-        self.office.write(agent, file, &content(super::judge::change_of(file), LINES + 1))?;
+        self.workspace.write(agent, file, &content(super::judge::change_of(file), LINES + 1))?;
         self.commit(agent, &format!("amends {file}"), " --amend").await
     }
 
     /// Lands a commit with two files. Then takes one file out of that commit, adds another, and lands the amendment.
-    pub(super) async fn amend_landed(&mut self, agent: &'static str) -> Result<(), Halt> {
+    pub(super) async fn amend_landed(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
         self.start_anew(agent).await?;
         let [kept, dropped, added] = ["kept", "dropped", "added"].map(|it| format!("{it}-{}.txt", self.step));
         for file in [&kept, &dropped] {
-            self.office.write(agent, file, &content(file, LINES))?;
+            self.workspace.write(agent, file, &content(file, LINES))?;
         }
         self.commit(agent, &format!("adds {kept} and {dropped}"), "").await?;
         self.settle().await?;
-        self.office.git(agent, &format!("rm -q {dropped}")).await?;
-        self.office.write(agent, &added, &content(&added, LINES))?;
+        self.workspace.git(agent, &format!("rm -q {dropped}")).await?;
+        self.workspace.write(agent, &added, &content(&added, LINES))?;
         let has_landed = self.judge.has_file(&dropped);
         let request = self.commit_and_ask(agent, &format!("amends {dropped} away"), " --amend").await?;
         if let Some(request) = request.filter(|_| has_landed) {
-            self.judge.amends_away(&request, dropped);
+            self.judge.record_amended_away(&request, dropped);
         } else if !has_landed {
             // The first commit may land at any time before its amendment, or never.
             self.judge.excuse_requests_with(&kept);
@@ -82,11 +80,11 @@ impl Week {
     }
 
     /// Reverts the last landing's last commit. Its author may still build on that commit.
-    pub(super) async fn revert(&mut self, agent: &'static str) -> Result<(), Halt> {
+    pub(super) async fn revert(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
         self.start_anew(agent).await?;
         // This fails for a merge, and for the first commit.
-        if self.office.git(agent, "rev-parse -q --verify HEAD~").await.is_err()
-            || self.office.git(agent, "revert --no-commit HEAD").await.is_err()
+        if self.workspace.git(agent, "rev-parse -q --verify HEAD~").await.is_err()
+            || self.workspace.git(agent, "revert --no-commit HEAD").await.is_err()
         {
             return self.start_anew(agent).await;
         }
@@ -94,110 +92,116 @@ impl Week {
     }
 
     /// Asks for a landing while a rebase has stopped after the first of two commits.
-    pub(super) async fn land_unfinished(&mut self, agent: &'static str) -> Result<(), Halt> {
+    pub(super) async fn land_unfinished(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
         self.start_anew(agent).await?;
         self.note(&format!("{agent} lands in the middle of a rebase"));
         for half in ["first", "second"] {
             let file = format!("{half}-{}.txt", self.step);
-            self.office.write(agent, &file, &content(&file, LINES))?;
-            self.office.git(agent, "add --all").await?;
-            self.office.git(agent, &format!("commit -q -m {half}")).await?;
+            self.workspace.write(agent, &file, &content(&file, LINES))?;
+            self.workspace.git(agent, "add --all").await?;
+            self.workspace.git(agent, &format!("commit -q -m {half}")).await?;
         }
-        self.office.git(agent, "rebase --exec false HEAD~2").await.ignore("the rebase is meant to stop");
+        self.workspace.git(agent, "rebase --exec false HEAD~2").await.ignore("the rebase is meant to stop");
         let land = format!("--as {agent} land --ref main --ask --rebase --detach");
-        if system::output(&mut self.office.command(agent, &land)).await?.status.success() {
-            return Err(Halt::Fault(format!("land has accepted half a rebase of {agent}")));
+        if system::output(&mut self.workspace.command(agent, &land)).await?.status.success() {
+            return Err(EarlyEnd::BrokenPromise(format!("land has accepted half a rebase of {agent}")));
         }
-        self.office.git(agent, "rebase --abort").await?;
+        self.workspace.git(agent, "rebase --abort").await?;
         self.start_anew(agent).await
     }
 
     /// Starts from the branch, and cherry-picks a refused commit. This tests whether refused work can return as a copy.
-    pub(super) async fn pick_refused(&mut self, agent: &'static str) -> Result<(), Halt> {
+    pub(super) async fn pick_refused(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
         let Some(commit) = self.one_of(&self.judge.refused_commits()) else { return Ok(()) };
         self.start_anew(agent).await?;
-        if self.office.git(agent, &format!("cherry-pick --no-commit {commit}")).await.is_err() {
+        if self.workspace.git(agent, &format!("cherry-pick --no-commit {commit}")).await.is_err() {
             return self.start_anew(agent).await;
         }
         self.commit(agent, &format!("copies the refused commit {commit}"), "").await
     }
 
     /// Goes on from the work of another agent, whether that has landed or not.
-    pub(super) async fn take_over(&mut self, agent: &'static str) -> Result<(), Halt> {
-        let other = AGENTS[self.below(AGENTS.len())];
-        let head = self.office.git(other, "rev-parse HEAD").await?;
+    pub(super) async fn take_over(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
+        let other = AGENTS[self.random_below(AGENTS.len())];
+        let tip = self.workspace.git(other, "rev-parse HEAD").await?;
         self.note(&format!("{agent} goes on from the work of {other}"));
-        self.office.git(agent, &format!("reset -q --hard {head}")).await?;
+        self.workspace.git(agent, &format!("reset -q --hard {tip}")).await?;
         Ok(())
     }
 
     /// Rebases on the branch, or merges it. After a conflict the agent gives its work up.
-    pub(super) async fn pull(&mut self, agent: &'static str) -> Result<(), Halt> {
-        let branch = self.office.head().await?;
-        let local_commits = self.office.commits(&branch, &self.office.git(agent, "rev-parse HEAD").await?).await?;
+    pub(super) async fn pull(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
+        let branch = self.workspace.tip().await?;
+        let local_commits =
+            self.workspace.commits(&branch, &self.workspace.git(agent, "rev-parse HEAD").await?).await?;
         // Merge only if no local commit has been requested, because such a commit may have landed under another id. If
         // both sides of a merge have the same change under different ids, git itself can lose the removal of a file.
         let may_merge = local_commits.iter().all(|it| !self.judge.was_requested(it));
-        let verb = if may_merge && self.below(2) == 0 { "merge" } else { "rebase" };
+        let verb = if may_merge && self.random_below(2) == 0 { "merge" } else { "rebase" };
         self.note(&format!("{agent} pulls with a {verb}"));
-        if self.office.git(agent, &format!("{verb} -q {branch}")).await.is_err() {
-            self.office.git(agent, &format!("{verb} --abort")).await?;
+        if self.workspace.git(agent, &format!("{verb} -q {branch}")).await.is_err() {
+            self.workspace.git(agent, &format!("{verb} --abort")).await?;
             self.start_anew(agent).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn start_anew(&mut self, agent: &'static str) -> Result<(), Halt> {
+    pub(super) async fn start_anew(&mut self, agent: &'static str) -> Result<(), EarlyEnd> {
         self.note(&format!("{agent} starts from the branch"));
-        self.office.git(agent, &format!("reset -q --hard {}", self.office.head().await?)).await?;
+        self.workspace.git(agent, &format!("reset -q --hard {}", self.workspace.tip().await?)).await?;
         Ok(())
     }
 
     /// Picks one of the two newest changes in an agent's last commit, and returns its file. `None` if there is no
     /// change.
-    async fn recent_file(&mut self, agent: &str) -> Result<Option<String>, Halt> {
-        let files = self.office.files(&self.office.git(agent, "rev-parse HEAD").await?).await?;
+    async fn recent_file(&mut self, agent: &str) -> Result<Option<String>, EarlyEnd> {
+        let files = self.workspace.files(&self.workspace.git(agent, "rev-parse HEAD").await?).await?;
         let number = |path: &String| super::judge::change_of(path).parse::<u64>().ok();
         let mut paths = Vec::from_iter(files.into_keys().filter(|it| number(it).is_some()));
         paths.sort_by_key(number);
         Ok(self.one_of(&paths[paths.len().saturating_sub(2)..]))
     }
 
-    async fn commit(&mut self, agent: &'static str, what: &str, options: &str) -> Result<(), Halt> {
+    async fn commit(&mut self, agent: &'static str, what: &str, options: &str) -> Result<(), EarlyEnd> {
         self.commit_and_ask(agent, what, options).await.map(drop)
     }
 
     /// Commits the work tree. Five times out of six, the agent also asks for a landing, and the judge learns of the
     /// request. Returns the request's id.
-    async fn commit_and_ask(&mut self, agent: &'static str, what: &str, options: &str) -> Result<Option<String>, Halt> {
+    async fn commit_and_ask(
+        &mut self,
+        agent: &'static str,
+        what: &str,
+        options: &str,
+    ) -> Result<Option<String>, EarlyEnd> {
         self.note(&format!("{agent} {what}"));
-        self.office.git(agent, "add --all").await?;
-        self.office.git(agent, &format!("commit -q --allow-empty -m step-{}{options}", self.step)).await?;
-        if self.below(6) == 0 {
+        self.workspace.git(agent, "add --all").await?;
+        self.workspace.git(agent, &format!("commit -q --allow-empty -m step-{}{options}", self.step)).await?;
+        if self.random_below(6) == 0 {
             return Ok(None);
         }
-        let method = METHODS[self.below(METHODS.len())];
+        let method = METHODS[self.random_below(METHODS.len())];
         let land = format!("--as {agent} land --ref main --ask{method}");
-        let head = self.office.git(agent, "rev-parse HEAD").await?;
-        let branch = self.office.head().await?;
-        let commits = self.office.commits(&branch, &head).await?;
-        let request_id = match self.below(20) {
+        let tip = self.workspace.git(agent, "rev-parse HEAD").await?;
+        let branch = self.workspace.tip().await?;
+        let commits = self.workspace.commits(&branch, &tip).await?;
+        let request_id = match self.random_below(20) {
             0 | 1 => self.interrupt(agent, &land).await?,
             // The tool takes no event id for a rebase.
             2 if method != " --rebase" => self.detach(agent, &format!("{land} --event-id {REUSED_KEY}")).await?,
             _ => self.detach(agent, &land).await?,
         };
         if let Some(id) = &request_id {
-            self.note(&format!("{agent} asks for {head}{method}: request {id}"));
-            let request = Request::new(head, branch, method.is_empty(), commits);
-            self.judge.asked(id.clone(), request).map_err(Halt::Fault)?;
+            self.note(&format!("{agent} asks for {tip}{method}: request {id}"));
+            let request = WeekRequest::new(tip, branch, method.is_empty(), commits);
+            self.judge.record_request(id.clone(), request).map_err(EarlyEnd::BrokenPromise)?;
         }
         Ok(request_id)
     }
 
     /// Asks for a landing without waiting for it, and returns the request's id. `None` if the tool refuses at once.
-    async fn detach(&self, agent: &str, land: &str) -> Result<Option<String>, Halt> {
-        let output = system::output(&mut self.office.command(agent, &format!("-o json {land} --detach"))).await?;
+    async fn detach(&self, agent: &str, land: &str) -> Result<Option<String>, EarlyEnd> {
+        let output = system::output(&mut self.workspace.command(agent, &format!("-o json {land} --detach"))).await?;
         match (output.status.code(), serde_json::from_slice::<serde_json::Value>(&output.stdout)) {
             (Some(0), Ok(answer)) => Ok(Some(text(&answer["request"]))),
             // Exit code 3 means refused.
@@ -208,15 +212,15 @@ impl Week {
 
     /// Starts `land`, and kills it as soon as it has printed the id of its request. Returns that id, or `None` if
     /// `land` ends without a request.
-    async fn interrupt(&self, agent: &str, land: &str) -> Result<Option<String>, Halt> {
+    async fn interrupt(&self, agent: &str, land: &str) -> Result<Option<String>, EarlyEnd> {
         // Interrupt only a merge or a squash, for which `land` waits for the gate's service. In the other cases, `land`
         // might carry out the landing by itself.
         if land.ends_with("--ask") || land.ends_with("--rebase") {
             return self.detach(agent, land).await;
         }
-        let mut command = self.office.command(agent, &format!("{land} --verbose --wait 86400"));
+        let mut command = self.workspace.command(agent, &format!("{land} --verbose --wait 86400"));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut running = command.spawn().map_err(|it| failed(format!("cannot start land: {it}")))?;
+        let mut running = command.spawn().map_err(|error| failed(format!("cannot start land: {error}")))?;
         let mut lines = BufReader::new(running.stderr.take().ok_or_else(|| failed("no pipe"))?).lines();
         while let Ok(Some(line)) = lines.next_line().await {
             if let Some((_, id)) = line.split_once("queued as request ") {
