@@ -43,7 +43,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::answer::{self, ChaosReport};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::time::rfc3339;
 
 use office::gitea::GiteaOptions;
@@ -105,7 +105,7 @@ fn nodes(text: &str) -> Result<u8, &'static str> {
 }
 
 /// Runs `redlatch chaos`.
-pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
+pub async fn run(arguments: &ChaosArguments, common: &CommonOptions) -> ExitResult {
     if let Some(steps) = arguments.week {
         let week = week::play(steps, arguments.seed, arguments.tool.clone(), &arguments.gitea).await?;
         common.print(&week, week::text)?;

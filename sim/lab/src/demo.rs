@@ -30,7 +30,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_client::git::Git;
 use redlatch_terminal::output::{self, Format};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 use cluster::DemoCluster;
 use timeline::print_scene;
@@ -56,7 +56,7 @@ pub struct DemoArguments {
 }
 
 /// Runs `redlatch demo`.
-pub async fn run(arguments: &DemoArguments, common: &Common) -> Done {
+pub async fn run(arguments: &DemoArguments, common: &CommonOptions) -> ExitResult {
     if common.output == Format::Json {
         return Err(Failure::new(ExitCode::Usage, "the demo has no JSON output")
             .hint("redlatch -o json journal tail prints a journal as JSON"));

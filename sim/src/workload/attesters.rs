@@ -14,7 +14,7 @@ use redlatch_journal::evidence::{CaseLedger, EvidenceJob};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_runner::job_loop::{Pull, Worker};
+use redlatch_runner::job_loop::{JobLoop, JobHandler};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::*;
@@ -41,7 +41,7 @@ pub(super) struct EvidenceWorker {
     ledger: Mutex<CaseLedger>,
 }
 
-impl Worker for EvidenceWorker {
+impl JobHandler for EvidenceWorker {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
         Box::pin(async { self.nodes.clone() })
     }
@@ -80,7 +80,7 @@ impl EvidenceWorker {
             nodes: load.nodes(role(kind), name, None),
             ledger: Mutex::default(),
         });
-        let pull = Pull::new(worker.clone(), 1, rng.digest(), &Diagnostics::default());
+        let pull = JobLoop::new(worker.clone(), 1, rng.digest(), &Diagnostics::default());
         spawn(async move {
             join(pull.run(), worker.report_errors()).await;
         })

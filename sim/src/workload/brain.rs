@@ -10,8 +10,8 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::key_value::{Store, Table};
 use redlatch_base::world::{sleep, spawn};
-use redlatch_brain::service::runtime::{Backend, Runtime};
-use redlatch_brain::service::schedule::{Access, Limits, Verdict};
+use redlatch_brain::service::runtime::{Backend, NumberedSnapshot, Runtime};
+use redlatch_brain::service::schedule::{CallAccess, ScheduleLimits, JobVerdict};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_service::store::SimDisk;
 
@@ -21,7 +21,7 @@ use crate::seed::Rng;
 use crate::trace::Who;
 
 const BRAINS: [&str; 3] = ["app", "docs", "web"];
-const LIMITS: Limits = Limits { workers: 2, queue: 2, loaded_max: 1, job_ms: 400 };
+const LIMITS: ScheduleLimits = ScheduleLimits { workers: 2, queue: 2, loaded_max: 1, job_ms: 400 };
 const CALLERS: u64 = 4;
 
 /// The machine of the brain's service. It outlives the process.
@@ -50,7 +50,7 @@ impl Backend for BrainHost {
         true
     }
 
-    fn load(&self, name: &str) -> Result<Option<((), u64)>, String> {
+    fn load(&self, name: &str) -> Result<Option<NumberedSnapshot<()>>, String> {
         let keys = |disk: &SimDisk| -> Result<BTreeSet<u64>, String> {
             let rows = disk.open().and_then(|store| store.range(table(name), &[], None, usize::MAX));
             Ok(rows.map_err(|it| it.to_string())?.iter().map(|it| number(&it.0)).collect())
@@ -60,7 +60,7 @@ impl Backend for BrainHost {
             "brains loaded",
             BrainEvent::Loaded { brain: name.to_owned(), generation: saved.unwrap_or(0), records },
         );
-        Ok(saved.map(|it| ((), it)))
+        Ok(saved.map(|generation| NumberedSnapshot { snapshot: (), generation }))
     }
 
     fn ingest(&self, _: &str, (): &(), _: Option<&()>, _: &AtomicBool) -> Result<Option<()>, String> {
@@ -105,10 +105,10 @@ async fn call(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
         sleep(Duration::from_millis(rng.below(1_000))).await;
         let (name, record) = (rng.one_of(&BRAINS).expect("three brains"), rng.below(u64::MAX));
         let write = move |host: &BrainHost, _: &_| host.records.open()?.put(table(name), &record.to_be_bytes(), &[]);
-        if let Ok(Ok(())) = runtime.call(name, Access::Write, write).await {
+        if let Ok(Ok(())) = runtime.call(name, CallAccess::Write, write).await {
             runtime.backend().record("brain writes", BrainEvent::Acknowledged { brain: name.to_owned(), record });
         }
-        let read = runtime.call(name, Access::Read, move |host, published| {
+        let read = runtime.call(name, CallAccess::Read, move |host, published| {
             host.record(
                 "brain reads",
                 BrainEvent::Answered { brain: name.to_owned(), generation: published.generation },
@@ -135,7 +135,7 @@ async fn cancel_jobs(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
             runtime.cancel(name, job, "ann").ignore("the invariants judge the result");
         }
         sleep(Duration::from_millis(rng.between(1_000, 3_000))).await;
-        for ticket in runtime.status(name).tickets.iter().filter(|ticket| ticket.verdict == Some(Verdict::Cancelled)) {
+        for ticket in runtime.status(name).tickets.iter().filter(|ticket| ticket.verdict == Some(JobVerdict::Cancelled)) {
             host.record("cancelled jobs seen", BrainEvent::Cancelled { job: ticket.id, caller: ticket.caller.clone() });
         }
     }

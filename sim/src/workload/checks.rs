@@ -13,7 +13,7 @@ use redlatch_journal::Authority;
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_proto::v1::job::Kind;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_runner::job_loop::{Pull, Worker};
+use redlatch_runner::job_loop::{JobLoop, JobHandler};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Acceptance, Event, Reply};
@@ -125,7 +125,7 @@ impl Drop for Unfinished<'_> {
     }
 }
 
-impl Worker for Workload {
+impl JobHandler for Workload {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
         Box::pin(async { Workload::nodes(self, Role::Runner, RUNNER, None) })
     }
@@ -157,7 +157,7 @@ impl Workload {
 
     /// Starts a process of the runner. Aborting the task kills it.
     pub fn start_runner(&self, instance: Digest) -> JoinHandle<()> {
-        spawn(Pull::new(Arc::new(self.clone()), 1, instance, &Diagnostics::default()).run())
+        spawn(JobLoop::new(Arc::new(self.clone()), 1, instance, &Diagnostics::default()).run())
     }
 
     /// Runs the check whose request has this index key in the journal, and reports its receipt. Returns whether the

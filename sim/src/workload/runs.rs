@@ -17,7 +17,7 @@ use redlatch_journal::mission::{NextAct, WorkerRun};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_runner::job_loop::{Pull, Worker};
+use redlatch_runner::job_loop::{JobLoop, JobHandler};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::*;
@@ -57,7 +57,7 @@ struct WorkerOrReviewer {
     nodes: Nodes,
 }
 
-impl Worker for WorkerOrReviewer {
+impl JobHandler for WorkerOrReviewer {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
         Box::pin(async { self.nodes.clone() })
     }
@@ -168,7 +168,7 @@ impl Workload {
     pub(crate) fn start_worker_or_reviewer(&self, agent: u64, instance: Digest) -> JoinHandle<()> {
         let process =
             WorkerOrReviewer { load: self.clone(), agent, nodes: self.nodes(Role::Client, &agent_name(agent), None) };
-        spawn(Pull::new(Arc::new(process), 2, instance, &Diagnostics::default()).run())
+        spawn(JobLoop::new(Arc::new(process), 2, instance, &Diagnostics::default()).run())
     }
 
     /// People ratify the block, with `path` as its boundary. Every simulated commit counts as touching the block.

@@ -25,7 +25,7 @@ use redlatch_client::{Client, Failure, intent, refused, unexpected_answer};
 use redlatch_journal::registry::classify;
 use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
 use redlatch_terminal::output::note;
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::event::Acceptance;
 use redlatch_types::records::{
     ActionPayload, ActionProposal, AuthorityVariant, GitRef, Ingress, LandPayload, ResourceScope, Text, Withdrawal,
@@ -47,7 +47,7 @@ pub(super) struct AppendBenchArguments {
     load: Load,
 }
 
-pub(super) async fn run(arguments: &AppendBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &AppendBenchArguments, common: &CommonOptions) -> ExitResult {
     let load = &arguments.load;
     let clients = clients(common, load.clients).await?;
     let measured = load::run(load, clients, "append").await?;
@@ -58,7 +58,7 @@ pub(super) async fn run(arguments: &AppendBenchArguments, common: &Common) -> Do
 ///
 /// # Errors
 /// [`Failure`] if no node answers, or if the journal refuses the first intent.
-pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendClient>, Failure> {
+pub(super) async fn clients(common: &CommonOptions, count: u16) -> Result<Vec<AppendClient>, Failure> {
     let client = common.current_client("agent").await?;
     let proposer = BenchProposer::new(&client).await?;
     if !proposer.is_decided_by_clause {
@@ -81,7 +81,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendCli
 }
 
 /// The average size of the two commands that a client sends in turn.
-pub(super) async fn command_bytes(common: &Common) -> Result<usize, Failure> {
+pub(super) async fn command_bytes(common: &CommonOptions) -> Result<usize, Failure> {
     let client = common.current_client("agent").await?;
     let proposer = BenchProposer::new(&client).await?;
     let stamp = client.stamp(COMMAND_TTL_MS).await?;

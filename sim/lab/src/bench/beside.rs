@@ -29,7 +29,7 @@ use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::{BenchComparison, ComparedRow, ComparedRun};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 
 use super::etcd::{self, Etcd};
 use super::load::{self, Load, LoadOperation};
@@ -148,7 +148,7 @@ impl ComparisonOptions {
     }
 }
 
-pub(super) async fn run(options: &ComparisonOptions, common: &Common) -> Done {
+pub(super) async fn run(options: &ComparisonOptions, common: &CommonOptions) -> ExitResult {
     if options.chart.is_some() && !options.has(ComparisonPart::Appends) {
         return Err(Failure::new(ExitCode::Usage, "--chart needs the appends").hint("add --only appends"));
     }
@@ -200,9 +200,9 @@ async fn empty_comparison(options: &ComparisonOptions) -> Result<BenchComparison
 async fn measure_parts(
     options: &ComparisonOptions,
     earlier: Option<&Path>,
-    common: &Common,
+    common: &CommonOptions,
     comparison: &mut BenchComparison,
-) -> Done {
+) -> ExitResult {
     let mut result = Ok(0);
     for &part in ComparisonPart::value_variants().iter().filter(|it| options.has(**it)) {
         let name = part.name();
@@ -258,7 +258,7 @@ async fn measure_part(
     part: ComparisonPart,
     options: &ComparisonOptions,
     earlier: Option<&Path>,
-    common: &Common,
+    common: &CommonOptions,
 ) -> Result<PartResult, Failure> {
     let rows = match part {
         ComparisonPart::Landings => repository::rows(options.source.as_deref(), common).await?,
@@ -283,7 +283,7 @@ async fn measure_part(
 
 /// Compares redlatch's appends with etcd's puts, while all processes except the nodes are paused. If the user has not
 /// limited the benchmark with `--only`, measures a second time with all processes running.
-async fn appends(options: &ComparisonOptions, common: &Common) -> Result<PartResult, Failure> {
+async fn appends(options: &ComparisonOptions, common: &CommonOptions) -> Result<PartResult, Failure> {
     let mut organism = BenchOrganism::start().await?;
     let organism_options = organism.common(common);
     let etcd = Etcd::start(&organism).await?;
@@ -305,7 +305,7 @@ async fn appends(options: &ComparisonOptions, common: &Common) -> Result<PartRes
 async fn take_turns(
     organism: &BenchOrganism,
     etcd: &Etcd,
-    organism_options: &Common,
+    organism_options: &CommonOptions,
     all_awake: bool,
 ) -> Result<Vec<ComparedRun>, Failure> {
     let value_bytes = append::command_bytes(organism_options).await?;
@@ -366,7 +366,7 @@ async fn measure<O: LoadOperation>(
 
 /// Waits until the verifiers have cosigned everything in the journal. Otherwise they would still be cosigning during
 /// the next measurement and slow it down, even if that measurement is of etcd.
-pub(super) async fn until_witnessed(organism_options: &Common) -> Result<(), Failure> {
+pub(super) async fn until_witnessed(organism_options: &CommonOptions) -> Result<(), Failure> {
     let _waiting = waiting_for("the verifiers to cosign the journal");
     let client = organism_options.client("operator")?;
     let size = client.signed_status().await?.record().tree_size;
@@ -388,7 +388,7 @@ pub(super) async fn until_witnessed(organism_options: &Common) -> Result<(), Fai
 }
 
 /// Compares the time of a decision with the time of its unavoidable work: cryptography, syncs and journal entries.
-async fn decision_latency(organism_options: &Common) -> Result<ComparedRow, Failure> {
+async fn decision_latency(organism_options: &CommonOptions) -> Result<ComparedRow, Failure> {
     let times = decide::measure(&closed_loop(1), organism_options).await?;
     Ok(row(
         "quorum decision p50, freeze to COMMIT",
@@ -402,7 +402,7 @@ async fn decision_latency(organism_options: &Common) -> Result<ComparedRow, Fail
 
 /// Compares the decisions per second of many clients with the rate that this machine would reach if a decision
 /// consisted only of its cryptography.
-async fn decision_throughput(organism_options: &Common) -> Result<ComparedRow, Failure> {
+async fn decision_throughput(organism_options: &CommonOptions) -> Result<ComparedRow, Failure> {
     let times = decide::measure(&closed_loop(DECIDING_CLIENTS), organism_options).await?;
     let cores = std::thread::available_parallelism().map_or(1, |count| u16::try_from(count.get()).unwrap_or(u16::MAX));
     Ok(row(
@@ -416,7 +416,7 @@ async fn decision_throughput(organism_options: &Common) -> Result<ComparedRow, F
 }
 
 /// The longest time without a commit after the leader was killed.
-async fn next_commit(organism: &mut BenchOrganism, common: &Common) -> Result<ComparedRow, Failure> {
+async fn next_commit(organism: &mut BenchOrganism, common: &CommonOptions) -> Result<ComparedRow, Failure> {
     let times = recovery::measure(organism, common, KILLS).await?;
     let allowed_ms = times.lease_ms + times.election_max_ms;
     Ok(row(

@@ -29,7 +29,7 @@ use redlatch_client::request::RequestIdentity;
 use redlatch_client::{Failure, intent};
 use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
 use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::IntentDigest;
 use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{ActionPayload, ActionProposal, Text, Withdrawal};
@@ -55,7 +55,7 @@ pub(super) struct DecideBenchArguments {
     load: Load,
 }
 
-pub(super) async fn run(arguments: &DecideBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &DecideBenchArguments, common: &CommonOptions) -> ExitResult {
     let load = &arguments.load;
     if load.clients > 1 {
         note("several decisions wait for each other: for the ratio, use --clients 1");
@@ -70,7 +70,7 @@ pub(super) async fn run(arguments: &DecideBenchArguments, common: &Common) -> Do
 ///
 /// # Errors
 /// [`Failure`] if the organism cannot land a commit, or if no intent was decided.
-pub(super) async fn measure(load: &Load, common: &Common) -> Result<DecisionTimes, Failure> {
+pub(super) async fn measure(load: &Load, common: &CommonOptions) -> Result<DecisionTimes, Failure> {
     let client = common.current_client("agent").await?;
     let folder = candidate::development_folder(common, &client)?;
     let clients = clients(common, load.clients).await?;
@@ -144,7 +144,7 @@ struct DecideContext {
 ///
 /// # Errors
 /// [`Failure`] if this is not a development organism, or if it cannot land the commit.
-pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<DecideClient>, Failure> {
+pub(super) async fn clients(common: &CommonOptions, count: u16) -> Result<Vec<DecideClient>, Failure> {
     let client = common.current_client("agent").await?;
     let (signer, in_force) = client.signer().await?;
     note("landing a first commit, which all intents propose again");

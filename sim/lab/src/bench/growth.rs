@@ -21,7 +21,7 @@ use redlatch_client::answer::{ComparedRows, Decimal, GrowthPoint, GrowthReport};
 use redlatch_client::{Client, Failure};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::policy::RequiredSigners;
 
 use super::beside::rows::table;
@@ -66,7 +66,7 @@ pub(super) struct GrowthBenchArguments {
 
 struct GrowingOrganism {
     organism: BenchOrganism,
-    common: Common,
+    common: CommonOptions,
     client: Client,
     /// A node that runs all the time.
     running: &'static str,
@@ -76,7 +76,7 @@ struct GrowingOrganism {
     disk_before: u64,
 }
 
-pub(super) async fn run(arguments: &GrowthBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &GrowthBenchArguments, common: &CommonOptions) -> ExitResult {
     if arguments.count {
         let rows = count::rows(arguments.to, common).await?;
         output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
@@ -108,7 +108,7 @@ fn targets(to: u64) -> impl Iterator<Item = u64> {
 }
 
 impl GrowingOrganism {
-    async fn start(shape: &InitOptions, common: &Common) -> Result<GrowingOrganism, Failure> {
+    async fn start(shape: &InitOptions, common: &CommonOptions) -> Result<GrowingOrganism, Failure> {
         let organism = BenchOrganism::start_as(shape).await?;
         let common = organism.common(common);
         let client = common.current_client("agent").await?;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use clap::Args;
 use redlatch_base::exit::ExitCode;
 use redlatch_terminal::output::note;
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::limits::{QUEUE_LEVEL, REQUESTS_OPEN_PER_SUBJECT_MAX};
 
 use super::decide::candidate::{BenchCandidate, development_folder, new_branch};
@@ -28,7 +28,7 @@ pub(super) struct LandBenchArguments {
     load: Load,
 }
 
-pub(super) async fn run(arguments: &LandBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &LandBenchArguments, common: &CommonOptions) -> ExitResult {
     let load = &arguments.load;
     let client = common.current_client("agent").await?;
     let (signer, rules) = client.signer().await?;

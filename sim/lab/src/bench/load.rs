@@ -23,7 +23,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::{BenchRun, Decimal};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 
 /// Longest latency that is measured, in microseconds.
 const MICROS_MAX: u64 = 120_000_000;
@@ -137,7 +137,7 @@ pub(super) async fn run<O: LoadOperation>(
 }
 
 /// Prints a measurement. The exit code is 1 if no operation succeeded.
-pub(super) fn report(what: &'static str, load: &Load, measured: &LoadResult, common: &Common) -> Done {
+pub(super) fn report(what: &'static str, load: &Load, measured: &LoadResult, common: &CommonOptions) -> ExitResult {
     output::print(common.output, &answer(what, load, measured), text)?;
     Ok(u8::from(measured.latencies.is_empty()))
 }

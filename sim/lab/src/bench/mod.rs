@@ -36,7 +36,7 @@ use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::{CallError, Nodes};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 use organism::until_stopped;
 
@@ -86,7 +86,7 @@ enum BenchCommand {
 }
 
 /// Runs `redlatch bench`.
-pub async fn run(arguments: &BenchArguments, common: &Common) -> Done {
+pub async fn run(arguments: &BenchArguments, common: &CommonOptions) -> ExitResult {
     let usage = |text: &str| {
         Failure::new(ExitCode::Usage, text).hint("for example: redlatch bench append, or redlatch bench --beside etcd")
     };
@@ -98,7 +98,7 @@ pub async fn run(arguments: &BenchArguments, common: &Common) -> Done {
     }
 }
 
-async fn measure(command: &BenchCommand, common: &Common) -> Done {
+async fn measure(command: &BenchCommand, common: &CommonOptions) -> ExitResult {
     match command {
         BenchCommand::Append(arguments) => append::run(arguments, common).await,
         BenchCommand::Read(arguments) => read::run(arguments, common).await,

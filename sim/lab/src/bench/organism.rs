@@ -17,7 +17,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpriority_process, setpriority_process};
 use tempfile::TempDir;
@@ -83,7 +83,7 @@ impl BenchOrganism {
     /// Waits until the verifiers have created their common key. Before that, they cannot decide.
     async fn until_quorum_key(&self) -> Result<(), Failure> {
         let _waiting = waiting_for("the key that the four verifiers create together");
-        let common = Common { deadline: READY_TIMEOUT.as_secs(), ..Common::of_folder(&self.folder) };
+        let common = CommonOptions { deadline: READY_TIMEOUT.as_secs(), ..CommonOptions::of_folder(&self.folder) };
         let client = common.client("operator")?;
         let begun = Monotonic::now();
         while client.in_force().await?.epoch.quorum_key_epoch.0 == 0 {
@@ -97,8 +97,8 @@ impl BenchOrganism {
     }
 
     /// Returns a copy of the global options `common` that points to this organism, and selects no subject.
-    pub(super) fn common(&self, common: &Common) -> Common {
-        Common { config: None, dir: Some(self.folder.clone()), subject: None, ..common.clone() }
+    pub(super) fn common(&self, common: &CommonOptions) -> CommonOptions {
+        CommonOptions { config: None, dir: Some(self.folder.clone()), subject: None, ..common.clone() }
     }
 
     /// Names of all processes: `n1`, `n2`, `n3`, `v1` to `v4`, `actuator`, `sentinel`.
@@ -210,7 +210,7 @@ impl Drop for BenchOrganism {
 ///
 /// # Errors
 /// [`Failure`] of the benchmark, or if the user has stopped it.
-pub(super) async fn until_stopped(benchmark: impl Future<Output = Done>) -> Done {
+pub(super) async fn until_stopped(benchmark: impl Future<Output = ExitResult>) -> ExitResult {
     tokio::select! {
         biased;
         () = dev::stopped() => Err(Failure::new(ExitCode::Error, "interrupted")),

@@ -20,10 +20,10 @@ use redlatch_client::answer::{ComparedRow, ComparedRows};
 use redlatch_client::approve::Approve;
 use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, ProposalOptions, ProposedChange};
-use redlatch_client::tail::{Next, Tail};
+use redlatch_client::tail::{TailPoll, Tail};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::event::Event;
 use redlatch_types::records::Mode;
 use redlatch_types::{Canonical, IntentDigest};
@@ -87,21 +87,21 @@ struct BenchTeam {
     person: Client,
 }
 
-pub(super) async fn run(arguments: &QueueBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &QueueBenchArguments, common: &CommonOptions) -> ExitResult {
     let rows = all_rows(arguments, common).await?;
     output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
     Ok(0)
 }
 
 /// The rows of eight agents for `--beside`. Leaves out the baseline's own rows, and approvals where no person decides.
-pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+pub(super) async fn rows(common: &CommonOptions) -> Result<Vec<ComparedRow>, Failure> {
     let mut rows = all_rows(&QueueBenchArguments { agents: 8, check_seconds: SLEEP_SECONDS }, common).await?;
     // Without persons, the row about approvals has neither a ratio nor a target.
     rows.retain(|row| !row.measure.starts_with(BASELINE) && (row.ratio.is_some() || !row.target.is_empty()));
     Ok(rows)
 }
 
-async fn all_rows(arguments: &QueueBenchArguments, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+async fn all_rows(arguments: &QueueBenchArguments, common: &CommonOptions) -> Result<Vec<ComparedRow>, Failure> {
     let agents = &AGENTS[..arguments.agents.into()];
     let team = BenchTeam::start(agents, arguments.check_seconds, common).await?;
     team.land("a first landing, which does not count", &agents[..1]).await?;
@@ -136,7 +136,7 @@ impl LandingsCost {
 }
 
 impl BenchTeam {
-    async fn start(agents: &'static [&'static str], check_seconds: u16, common: &Common) -> Result<BenchTeam, Failure> {
+    async fn start(agents: &'static [&'static str], check_seconds: u16, common: &CommonOptions) -> Result<BenchTeam, Failure> {
         let check = Check {
             repository: REPOSITORY.to_owned(),
             name: "sleep".to_owned(),
@@ -197,7 +197,7 @@ impl BenchTeam {
     async fn check_counts(&self) -> Result<CheckCounts, Failure> {
         let mut tail = Tail::until_end(&self.operator.nodes, 0);
         let mut jobs = 0;
-        while let Next::Leaf(next) = tail.poll(Monotonic::now().plus(STEP_TIMEOUT)).await? {
+        while let TailPoll::Leaf(next) = tail.poll(Monotonic::now().plus(STEP_TIMEOUT)).await? {
             jobs += usize::from(matches!(Event::from_canonical(&next.leaf), Ok(Event::CheckRequested { .. })));
         }
         let reports =

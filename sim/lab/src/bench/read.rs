@@ -10,7 +10,7 @@ use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_link::nodes::Nodes;
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 use super::load::{self, Load, LoadOperation};
 
@@ -20,7 +20,7 @@ pub(super) struct ReadBenchArguments {
     load: Load,
 }
 
-pub(super) async fn run(arguments: &ReadBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &ReadBenchArguments, common: &CommonOptions) -> ExitResult {
     let load = &arguments.load;
     let clients = clients(common, load.clients).await?;
     let measured = load::run(load, clients, "read").await?;
@@ -28,7 +28,7 @@ pub(super) async fn run(arguments: &ReadBenchArguments, common: &Common) -> Done
 }
 
 /// Creates clients that read signed statuses.
-pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<ReadClient>, Failure> {
+pub(super) async fn clients(common: &CommonOptions, count: u16) -> Result<Vec<ReadClient>, Failure> {
     let client = common.current_client("agent").await?;
     // Read one status first, so that an error ends the benchmark before it measures.
     client.signed_status().await?;

@@ -20,7 +20,7 @@ use redlatch_client::answer::RecoveryTimes;
 use redlatch_client::{Client, Failure};
 use redlatch_model::config::NodeConfig;
 use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 use super::append::{self, AppendClient};
 use super::load::LoadOperation;
@@ -43,7 +43,7 @@ pub(super) struct RecoveryBenchArguments {
     kills: u32,
 }
 
-pub(super) async fn run(arguments: &RecoveryBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &RecoveryBenchArguments, common: &CommonOptions) -> ExitResult {
     let mut organism = BenchOrganism::start().await?;
     let times = measure(&mut organism, common, arguments.kills).await?;
     output::print(common.output, &times, text)?;
@@ -85,7 +85,7 @@ fn text(answer: &RecoveryTimes) -> String {
 /// [`Failure`] if there is no next commit in time, or if a node does not start again.
 pub(super) async fn measure(
     organism: &mut BenchOrganism,
-    common: &Common,
+    common: &CommonOptions,
     kills: u32,
 ) -> Result<RecoveryTimes, Failure> {
     let organism_options = organism.common(common);

@@ -23,7 +23,7 @@ use redlatch_client::{Client, Failure};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::event::Event;
 use redlatch_types::records::{RaiseOrder, RedScope, Text};
 use redlatch_types::{Canonical, Envelope, MissionId, OutboxEpoch, SignatureScope, SigningKey};
@@ -53,7 +53,7 @@ pub(super) struct RedBenchArguments {
     load: Load,
 }
 
-pub(super) async fn run(arguments: &RedBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &RedBenchArguments, common: &CommonOptions) -> ExitResult {
     let load = spread(&arguments.load);
     let clients = clients(common, load.clients).await?;
     let measured = load::run(&load, clients, "red").await?;
@@ -83,7 +83,7 @@ struct RedContext {
 ///
 /// # Errors
 /// [`Failure`] if this is not a development organism, if a party does not answer, or if too many REDs are in force.
-pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<RedClient>, Failure> {
+pub(super) async fn clients(common: &CommonOptions, count: u16) -> Result<Vec<RedClient>, Failure> {
     let client = common.current_client("operator").await?;
     // This call only refuses a production organism. The folder is not needed.
     development_folder(common, &client)?;
@@ -120,7 +120,7 @@ async fn open_stops(client: &Client) -> Result<usize, Failure> {
 
 /// Waits until no stop is open. Then the logs have the records of all REDs, and open stops do not reduce the number of
 /// REDs that the next run may raise.
-pub(super) async fn until_complete(common: &Common) -> Result<(), Failure> {
+pub(super) async fn until_complete(common: &CommonOptions) -> Result<(), Failure> {
     let client = common.client("operator")?;
     let begun = Monotonic::now();
     while open_stops(&client.for_call().await?).await? > 0 {

@@ -20,7 +20,7 @@ use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::answer::{ComparedRow, ComparedRows};
 use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 use super::beside::rows::{RatioTarget, peak_memory, row, table};
 use super::{median, ms};
@@ -66,7 +66,7 @@ struct MedianTimes {
     git_ms: f64,
 }
 
-pub(super) async fn run(arguments: &RepositoryBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &RepositoryBenchArguments, common: &CommonOptions) -> ExitResult {
     let mut project = start(arguments.source.as_deref(), common).await?;
     let BaselineRows { baseline, mut rows } = baseline_rows(&mut project, arguments.rounds).await?;
     // Each later measurement gives two rows: its time compared with `git push`, and that ratio compared with the same
@@ -108,7 +108,7 @@ pub(super) async fn run(arguments: &RepositoryBenchArguments, common: &Common) -
 }
 
 /// Measures the part `landings` of `--beside`. It has only the rows that take less than a minute to measure.
-pub(super) async fn rows(source: Option<&Path>, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+pub(super) async fn rows(source: Option<&Path>, common: &CommonOptions) -> Result<Vec<ComparedRow>, Failure> {
     let mut project = start(source, common).await?;
     let mut rows = baseline_rows(&mut project, SAMPLES).await?.rows;
     rows.push(peak_memory("landings", &project.pids()));
@@ -116,7 +116,7 @@ pub(super) async fn rows(source: Option<&Path>, common: &Common) -> Result<Vec<C
 }
 
 /// A landing with the empty check, in a repository with many files.
-pub(super) async fn large_row(common: &Common) -> Result<ComparedRow, Failure> {
+pub(super) async fn large_row(common: &CommonOptions) -> Result<ComparedRow, Failure> {
     let mut project = BenchProject::start(InitialContent::SmallFiles(MANY_FILES), common).await?;
     // This first landing is not measured, because the verifiers must fetch the whole repository for it.
     project.land_and_push().await?;
@@ -132,7 +132,7 @@ pub(super) async fn large_row(common: &Common) -> Result<ComparedRow, Failure> {
 }
 
 /// The landing of many commits on a branch that has moved.
-pub(super) async fn rebase_row(common: &Common) -> Result<ComparedRow, Failure> {
+pub(super) async fn rebase_row(common: &CommonOptions) -> Result<ComparedRow, Failure> {
     let mut project = start(None, common).await?;
     project.land().await?;
     let times = MedianTimes::of(SLOW_SAMPLES, async || project.land_rebased_and_rebase(REBASED_COMMITS).await).await?;
@@ -146,7 +146,7 @@ pub(super) async fn rebase_row(common: &Common) -> Result<ComparedRow, Failure> 
     ))
 }
 
-async fn start(source: Option<&Path>, common: &Common) -> Result<BenchProject, Failure> {
+async fn start(source: Option<&Path>, common: &CommonOptions) -> Result<BenchProject, Failure> {
     BenchProject::start(source.map_or(InitialContent::Generated(FEW_FILES), InitialContent::Copy), common).await
 }
 

@@ -16,7 +16,7 @@ use redlatch_client::config::read_policy;
 use redlatch_client::{Failure, receipt};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::policy::Policy;
 
 use super::append;
@@ -28,7 +28,7 @@ pub(super) struct VerifyBenchArguments {
     load: Load,
 }
 
-pub(super) async fn run(arguments: &VerifyBenchArguments, common: &Common) -> Done {
+pub(super) async fn run(arguments: &VerifyBenchArguments, common: &CommonOptions) -> ExitResult {
     let load = &arguments.load;
     let files = Arc::new(ReceiptAndPolicy::fetch(common).await?);
     let clients = (0..load.clients).map(|_| VerifyClient(Arc::clone(&files)));
@@ -43,7 +43,7 @@ struct ReceiptAndPolicy {
 
 impl ReceiptAndPolicy {
     /// Fetches the receipt of a new intent, and checks it once.
-    async fn fetch(common: &Common) -> Result<ReceiptAndPolicy, Failure> {
+    async fn fetch(common: &CommonOptions) -> Result<ReceiptAndPolicy, Failure> {
         let client = common.current_client("agent").await?;
         let intent = append::withdrawn_intent(&client).await?;
         let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());

@@ -12,7 +12,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_terminal::output::note;
 use redlatch_types::Name;
 use tokio::sync::Notify;
@@ -59,7 +59,7 @@ pub(super) struct ObserveOptions {
 }
 
 /// Lets the agents land commits for `time`, and returns the record of the run.
-pub(super) async fn run(arguments: &ObserveOptions, time: Duration, common: &Common) -> Result<RunRecord, Failure> {
+pub(super) async fn run(arguments: &ObserveOptions, time: Duration, common: &CommonOptions) -> Result<RunRecord, Failure> {
     let client = common.current_client("agent").await?;
     let officer = arguments.red_by.as_ref().map(|it| officer(it, common)).transpose()?;
     let (signer, in_force) = client.signer().await?;
@@ -98,17 +98,17 @@ pub(super) async fn run(arguments: &ObserveOptions, time: Duration, common: &Com
     Ok(recorder.finish())
 }
 
-fn officer(config: &Path, common: &Common) -> Result<Client, Failure> {
+fn officer(config: &Path, common: &CommonOptions) -> Result<Client, Failure> {
     let config = Some(config.to_owned());
-    Common { config, ..common.clone() }.client("operator")
+    CommonOptions { config, ..common.clone() }.client("operator")
 }
 
 /// The runner that signs for the empty commits, if the options name one.
-async fn attester(arguments: &ObserveOptions, common: &Common) -> Result<Option<ReceiptSource>, Failure> {
+async fn attester(arguments: &ObserveOptions, common: &CommonOptions) -> Result<Option<ReceiptSource>, Failure> {
     if arguments.runner.is_none() && common.dir.is_none() {
         return Ok(None);
     }
-    let options = Common { config: arguments.runner.clone(), subject: None, ..common.clone() };
+    let options = CommonOptions { config: arguments.runner.clone(), subject: None, ..common.clone() };
     let runner = options.current_client("runner").await?;
     let (signer, _) = runner.signer().await?;
     let repository = match (&arguments.repository, &signer.subject.scopes[..]) {
@@ -121,7 +121,7 @@ async fn attester(arguments: &ObserveOptions, common: &Common) -> Result<Option<
 /// Creates one simulated agent for each branch. All of them act as the same subject.
 fn agents(
     arguments: &ObserveOptions,
-    common: &Common,
+    common: &CommonOptions,
     runner: Option<&ReceiptSource>,
     folder: &Path,
 ) -> Result<Vec<LandingAgent>, Failure> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::client::random;
-use redlatch_client::tail::{Next, Tail};
+use redlatch_client::tail::{TailPoll, Tail};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_types::Canonical;
@@ -122,10 +122,10 @@ async fn read_journal(node: &Nodes, first: u64, size: u64) -> Option<BTreeMap<u6
     loop {
         let is_late = begun.elapsed() > CATCH_UP_TIMEOUT;
         match tail.poll(Monotonic::now().plus(ANSWER_TIMEOUT)).await {
-            Ok(Next::Leaf(leaf)) => {
+            Ok(TailPoll::Leaf(leaf)) => {
                 journal.insert(leaf.position, Event::from_canonical(&leaf.leaf).ok()?);
             }
-            Ok(Next::Nothing) if tail.position() >= size || is_late => return Some(journal),
+            Ok(TailPoll::NoNewLeaf) if tail.position() >= size || is_late => return Some(journal),
             _ if is_late => return None,
             _ => {
                 world::sleep(POLL_INTERVAL).await;

@@ -18,7 +18,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::environment;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -253,7 +253,7 @@ impl TeamWorkspace {
     pub(super) async fn wait_for_queue(&self, is_settled: fn(&[Value]) -> bool) {
         let begun = Monotonic::now();
         world::sleep(POLL_INTERVAL).await;
-        let Ok(client) = Common::of_folder(&self.organism()).client("operator") else { return };
+        let Ok(client) = CommonOptions::of_folder(&self.organism()).client("operator") else { return };
         while let Ok(queue) = client.queue().await {
             let entries = Vec::from_iter(queue.entries.iter().filter_map(|it| serde_json::to_value(it).ok()));
             if is_settled(&entries) || begun.elapsed() > WAIT_TIMEOUT {

@@ -17,7 +17,7 @@ use redlatch_client::propose::grants::{GrantRestoration, Justification};
 use redlatch_client::propose::{ProposalOptions, ProposedChange, propose_action};
 use redlatch_client::request::RequestContent;
 use redlatch_client::{Client, Failure, Reporter};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::event::Event;
 use redlatch_types::records::{ActionPayload, MissionChange, MissionDecision, NodeSeat, RosterPayload};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
@@ -51,7 +51,7 @@ pub(super) struct People {
 
 impl People {
     pub(super) fn new(mission_agent: &str, mission_branch: &str) -> Result<People, Failure> {
-        let common = Common::of_folder(Path::new(FOLDER));
+        let common = CommonOptions::of_folder(Path::new(FOLDER));
         let client = |name| Ok::<_, Failure>(common.client(name)?.with_reporter(Reporter::default()));
         let brief = Path::new(FOLDER).join("brief.toml");
         let text = format!("goal = 'One more commit has landed'\n[[steps]]\nland = '{mission_branch}'\n");

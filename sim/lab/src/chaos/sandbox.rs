@@ -18,7 +18,7 @@ use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, environment};
-use redlatch_terminal::Done;
+use redlatch_terminal::ExitResult;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
@@ -59,7 +59,7 @@ wait $run
 "#;
 
 /// Runs this command again inside a sandbox, and returns that run's exit code. Each Ctrl-C sends one line on the pipe.
-pub(super) async fn run_again_inside(kind: SandboxKind) -> Done {
+pub(super) async fn run_again_inside(kind: SandboxKind) -> ExitResult {
     let (mut command, preamble) = match kind {
         SandboxKind::Disks => (unshare(UNSHARE).await?, ""),
         SandboxKind::DisksAndLinks => (unshare(&format!("{UNSHARE} --net")).await?, PRIVATE_FOLDERS),

@@ -12,7 +12,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::ClusterResponse;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::PublicKey;
 use redlatch_types::event::Event;
 use serde::de::DeserializeOwned;
@@ -135,14 +135,14 @@ impl DemoCluster {
         let started = self.processes.all().len();
         expect(started == expected, format!("{expected} processes"), started)?;
         self.processes.all().iter().try_for_each(print_process)?;
-        self.client = Some(Common::of_folder(&self.organism).client("operator")?);
+        self.client = Some(CommonOptions::of_folder(&self.organism).client("operator")?);
         self.group_key = Some(self.quorum_key().await?);
         Ok(())
     }
 
     /// Starts the git gate's service, which serves the landing queue.
     pub(super) async fn start_queue(&mut self) -> Result<(), Failure> {
-        self.processes.start_gates(&Common::of_folder(&self.organism), READY_TIMEOUT).await?;
+        self.processes.start_gates(&CommonOptions::of_folder(&self.organism), READY_TIMEOUT).await?;
         let gate = self.processes.get("gate");
         print_process(gate.ok_or_else(|| Failure::new(ExitCode::Error, "expected the git gate's service; saw none"))?)
     }

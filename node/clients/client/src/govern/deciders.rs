@@ -279,7 +279,7 @@ mod tests {
         assert!(deciders.iter().all(|it| it.can_approve && it.may_be_absent));
 
         let change = revoke_key(&rules, "deputy");
-        let alone = after(&rules, &change);
+        let alone = rules_after(&rules, &change);
         assert_eq!(indispensable_persons(&alone), ["approver"]);
         let notes = notes(&rules, &change);
         assert!(notes[0].contains("persons cannot decide without approver"), "{notes:?}");

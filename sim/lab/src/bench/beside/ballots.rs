@@ -27,7 +27,7 @@ use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_terminal::output::note;
 use redlatch_types::policy::RequiredSigners;
 
@@ -58,7 +58,7 @@ type Sentinel = client_type!(SentinelClient);
 /// The parties that send orders and ballots.
 struct SentinelCallers<'a> {
     organism: &'a BenchOrganism,
-    organism_options: Common,
+    organism_options: CommonOptions,
     officer: RedClient,
     node: Sentinel,
     clock: ExactWallClock,
@@ -71,7 +71,7 @@ struct TimedOrder {
     waiting: u16,
 }
 
-pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+pub(super) async fn rows(common: &CommonOptions) -> Result<Vec<ComparedRow>, Failure> {
     let organism = BenchOrganism::start().await?;
     organism.lower_priority(&LOW_PRIORITY_PROCESSES, LOW_PRIORITY_STEPS)?;
     let organism_options = organism.common(common);

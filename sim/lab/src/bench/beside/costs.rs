@@ -15,7 +15,7 @@ use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_terminal::output::note;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -95,7 +95,7 @@ struct DecisionCost {
 
 async fn decision_cost(tool: &Path) -> Result<DecisionCost, Failure> {
     let services = DevServices::start(tool, temporary_folder()?, &[]).await?;
-    let organism_options = Common::of_folder(&services.folder);
+    let organism_options = CommonOptions::of_folder(&services.folder);
     let clients = decide::clients(&organism_options, DECIDING.clients).await?;
     until_witnessed(&organism_options).await?;
     let before = services.cpu_seconds();

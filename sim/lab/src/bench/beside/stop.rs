@@ -24,7 +24,7 @@ use redlatch_base::file::FileError;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::{CommonOptions, output};
 
 use super::rows::{RatioTarget, row, row_without_ratio};
 use super::{CLIENTS, POLL_INTERVAL, closed_loop};
@@ -88,7 +88,7 @@ struct RunUnderLoad {
     appends_per_second: f64,
 }
 
-pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+pub(super) async fn rows(common: &CommonOptions) -> Result<Vec<ComparedRow>, Failure> {
     let organism = &BenchOrganism::start().await?;
     let organism_options = &organism.common(common);
     organism.lower_priority(&LOW_PRIORITY_PROCESSES, LOW_PRIORITY_STEPS)?;
@@ -126,7 +126,7 @@ pub(super) async fn rows(common: &Common) -> Result<Vec<ComparedRow>, Failure> {
 }
 
 /// Makes one run of REDs, and times one sync of a plain file for each RED meanwhile.
-async fn raise(organism: &BenchOrganism, organism_options: &Common, load: &Load) -> Result<RedTimes, Failure> {
+async fn raise(organism: &BenchOrganism, organism_options: &CommonOptions, load: &Load) -> Result<RedTimes, Failure> {
     let clients = red::clients(organism_options, load.clients).await?;
     let path = organism.folder().join("bare-syncs");
     let (to_client, disk_syncs) = tokio::join!(load::run(load, clients, "red"), time_disk_syncs(&path, load));
@@ -151,7 +151,7 @@ async fn until_hold(organism: &BenchOrganism) {
 /// Makes one run of REDs while other clients append at `rate`, or as fast as they can if `rate` is `None`.
 async fn raise_beside_appends(
     organism: &BenchOrganism,
-    organism_options: &Common,
+    organism_options: &CommonOptions,
     load: &Load,
     rate: Option<f64>,
 ) -> Result<RunUnderLoad, Failure> {
@@ -289,7 +289,7 @@ pub(super) fn first_times(log: &str, step: StepRecord) -> BTreeMap<u64, Duration
 /// Appends from a thread with a low priority. Tells `connected` when the load begins.
 async fn append_at_low_priority(
     load: Load,
-    organism_options: Common,
+    organism_options: CommonOptions,
     connected: tokio::sync::oneshot::Sender<()>,
 ) -> Result<LoadResult, Failure> {
     let failed = |why: String| Failure::new(ExitCode::Error, format!("cannot saturate the journal: {why}"));

@@ -18,7 +18,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::client::{SubjectSigner, random};
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::{Client, Failure};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::records::{GitRef, LandPayload, OrganismKind, Text};
 use redlatch_types::{Bytes, Digest, Name};
 use tempfile::TempDir;
@@ -45,7 +45,7 @@ impl BenchCandidate {
     /// # Errors
     /// [`Failure`] if this is not a development organism, or if the landing fails.
     pub(in crate::bench) async fn create(
-        common: &Common,
+        common: &CommonOptions,
         client: &Client,
         signer: &SubjectSigner,
     ) -> Result<BenchCandidate, Failure> {
@@ -139,7 +139,7 @@ pub(in crate::bench) fn new_branch() -> String {
 ///
 /// # Errors
 /// [`Failure`] if there is no such folder, or if the organism is not for development.
-pub(in crate::bench) fn development_folder(common: &Common, client: &Client) -> Result<PathBuf, Failure> {
+pub(in crate::bench) fn development_folder(common: &CommonOptions, client: &Client) -> Result<PathBuf, Failure> {
     if client.genesis.kind != OrganismKind::Development {
         let text = "refused: this benchmark leaves branches and stops behind, and this is a production organism";
         return Err(Failure::new(ExitCode::Refused, text).hint("run it on a development organism: redlatch dev DIR"));

@@ -14,7 +14,7 @@ use redlatch_client::{Client, Failure};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_service::store::{DataFolder, RedbStore};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::IntentDigest;
 use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::policy::RequiredSigners;
@@ -55,7 +55,7 @@ impl DecisionParts {
     /// # Errors
     /// [`Failure`] if the organism does not answer, or if a part fails.
     pub(in crate::bench) async fn measure(
-        common: &Common,
+        common: &CommonOptions,
         client: &Client,
         folder: &Path,
         intent: IntentDigest,
@@ -135,7 +135,7 @@ fn verifier_sync(organism: &Path) -> Result<Duration, Failure> {
 }
 
 /// Returns the median time of one command to the journal, sent by a single client.
-async fn journal_entry(common: &Common) -> Result<Duration, Failure> {
+async fn journal_entry(common: &CommonOptions) -> Result<Duration, Failure> {
     let mut times = Vec::new();
     for mut client in append::clients(common, 1).await? {
         for _ in 0..SAMPLES {

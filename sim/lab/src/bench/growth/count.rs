@@ -15,7 +15,7 @@ use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
 use redlatch_client::approve::Approve;
 use redlatch_client::propose::{ProposalOptions, ProposedChange};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_terminal::output::note;
 
 use super::GrowingOrganism;
@@ -45,7 +45,7 @@ struct CaseCountTimes {
     restart_ms: f64,
 }
 
-pub(super) async fn rows(leaves: u64, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
+pub(super) async fn rows(leaves: u64, common: &CommonOptions) -> Result<Vec<ComparedRow>, Failure> {
     let mut growing = GrowingOrganism::start(&InitOptions::for_benchmarks()?.with_checks(Vec::new()), common).await?;
     growing.set_evidence_rule().await?;
     let short = growing.count_times(FIRST_LEAVES).await?;

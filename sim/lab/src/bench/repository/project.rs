@@ -15,7 +15,7 @@ use redlatch_client::client::random;
 use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
 use redlatch_gate::push::{CANDIDATES, EVIDENCE, LOGS};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::records::{CheckOptions, CheckRule, GateReceipt, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Envelope, Name};
 use tokio::process::{Child, Command};
@@ -83,7 +83,7 @@ pub(super) struct BenchProject {
 }
 
 impl BenchProject {
-    pub(super) async fn start(content: InitialContent<'_>, common: &Common) -> Result<BenchProject, Failure> {
+    pub(super) async fn start(content: InitialContent<'_>, common: &CommonOptions) -> Result<BenchProject, Failure> {
         let organism = BenchOrganism::start_as(&InitOptions::default().with_checks(vec![empty_check()?])).await?;
         let folder = organism.folder();
         let clone = folder.join("clone");
@@ -241,7 +241,7 @@ pub(in crate::bench) async fn watch(folder: &Path, gated: &Path) -> Result<Child
     let log = std::fs::File::options().create(true).append(true).open(folder.join("logs/gate.log")).map_err(failed)?;
     let service = redlatch(folder, &["gate", "watch", "--repo"])?.arg(gated).stderr(log).spawn().map_err(failed)?;
     let is_served = true;
-    until_queue_service(&Common::of_folder(folder).client("operator")?, is_served).await?;
+    until_queue_service(&CommonOptions::of_folder(folder).client("operator")?, is_served).await?;
     Ok(service)
 }
 

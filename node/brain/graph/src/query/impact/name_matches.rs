@@ -1,6 +1,6 @@
 //! The looser search of `impact`: finds the users of a change by equal names alone, among the files that link to it.
 //!
-//! Unlike the module `hops`, this search needs no proof that the name means the same symbol. So it also finds calls on
+//! Unlike the module `confirmed_uses`, this search needs no proof that the name means the same symbol. So it also finds calls on
 //! values of unknown type, but many of its matches are coincidences.
 
 use std::collections::{BTreeMap, BTreeSet};
