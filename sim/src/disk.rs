@@ -22,7 +22,7 @@ use redlatch_store::{Durability, Engine, Family, Op, Row, SimDisk, SimEngine, St
 use redlatch_types::Digest;
 
 use crate::facts;
-use crate::history::{DiskEvent, Elected, RunObservations, VoteSeen};
+use crate::observations::{DiskEvent, Elected, RunObservations, VoteSeen};
 use crate::organism::node_name;
 use crate::process::RunContext;
 use crate::replayed_messages::PeerMessage;

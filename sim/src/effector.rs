@@ -8,7 +8,7 @@ use redlatch_gate::effector::{CallEnding, CallPrograms, CommittedCall};
 use redlatch_types::IntentDigest;
 use redlatch_types::records::OutcomeKind;
 
-use crate::history::{AllowedPush, RefMove};
+use crate::observations::{AllowedPush, RefMove};
 use crate::process::RunContext;
 use crate::trace::Who;
 

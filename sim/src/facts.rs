@@ -6,7 +6,7 @@ use redlatch_types::event::Event;
 use redlatch_types::records::VerifierVote;
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, VerifierId};
 
-use crate::history::Fact;
+use crate::observations::Fact;
 use crate::trace::{What, Word};
 
 /// What a leaf says. An unreadable leaf becomes [`Fact::Other`].

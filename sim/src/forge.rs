@@ -15,7 +15,7 @@ use redlatch_gate::{GateError, GateRefusal, RefStore};
 use redlatch_types::records::{Intent, RollbackOrder, Text};
 use redlatch_types::{Bytes, Digest, IntentDigest};
 
-use crate::history::AllowedPush;
+use crate::observations::AllowedPush;
 use crate::process::RunContext;
 use crate::refs::Remote;
 

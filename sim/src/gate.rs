@@ -35,7 +35,7 @@ use redlatch_types::{IntentDigest, Refusal};
 
 use crate::effector::SimPrograms;
 use crate::forge::SimForge;
-use crate::history::AllowedPush;
+use crate::observations::AllowedPush;
 use crate::organism::{GATE, REPOSITORY};
 use crate::parties::{HOLD_LINE, nodes};
 use crate::process::{RunContext, credentials};

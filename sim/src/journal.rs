@@ -469,7 +469,7 @@ pub(crate) mod testing {
     };
 
     use super::*;
-    use crate::history::RunObservations;
+    use crate::observations::RunObservations;
 
     /// A step whose permissions are the hashes of these words.
     pub(crate) fn intent_step(step: &'static str, intent: &str, consumes: Option<&str>, produces: &str) -> IntentStep {

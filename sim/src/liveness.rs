@@ -13,7 +13,7 @@ use redlatch_base::Role;
 use redlatch_store::StorageFault;
 use redlatch_types::Digest;
 
-use crate::history::FinalJournal;
+use crate::observations::FinalJournal;
 use crate::organism::{AGENTS, agent_name};
 use crate::process::Raft;
 use crate::trace::Who;

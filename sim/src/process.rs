@@ -31,7 +31,7 @@ use redlatch_types::limits::LATEST_LEVEL;
 
 use crate::disk::{CrashTrap, DiskBug, RecordedEngine};
 use crate::half_open::HalfOpen;
-use crate::history::{DiskEvent, RunObservations};
+use crate::observations::{DiskEvent, RunObservations};
 use crate::organism::{Organism, node_name};
 use crate::refs::Refs;
 use crate::replayed_messages::SentMessages;

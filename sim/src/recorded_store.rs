@@ -16,7 +16,7 @@ use redlatch_types::note::Note;
 use redlatch_types::records::RedScope;
 use redlatch_types::{Canonical, Digest, VerifierId};
 
-use crate::history::{BallotSeen, HoldSeen, NonceSeen, RunObservations};
+use crate::observations::{BallotSeen, HoldSeen, NonceSeen, RunObservations};
 use crate::process::RunContext;
 use crate::trace::{What, Who};
 

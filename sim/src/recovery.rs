@@ -10,7 +10,7 @@ use redlatch_journal::{Authority, State};
 use redlatch_types::records::{JournalRecovery, JournalTreeHead, RootAct, Roster, Text};
 use redlatch_types::{Digest, Envelope, NotCanonical, RosterEpoch, SignatureScope};
 
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 use crate::organism::Organism;
 use crate::replacement::Server;
 

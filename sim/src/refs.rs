@@ -19,7 +19,7 @@ use redlatch_types::IntentDigest;
 use redlatch_types::records::{RollbackOrder, Text};
 
 use crate::forge::ForgeState;
-use crate::history::RefMove;
+use crate::observations::RefMove;
 use crate::organism::GATE;
 use crate::process::RunContext;
 use crate::trace::Who;

@@ -430,7 +430,7 @@ fn print_running(
     needs_dir: bool,
     processes: &[DevProcess],
     common: &CommonOptions,
-) -> Result<output::Reader, Failure> {
+) -> Result<output::ReaderState, Failure> {
     let process_answer = |process: &DevProcess| answer::StartedProcess {
         name: process.name.clone(),
         role: process.role.to_owned(),

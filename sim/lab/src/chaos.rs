@@ -21,7 +21,6 @@ mod hosts;
 mod network;
 mod observe;
 mod observer;
-mod office;
 mod page;
 mod people;
 mod race;
@@ -33,6 +32,7 @@ mod summary;
 mod sweep;
 mod system;
 mod week;
+mod workspace;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -46,9 +46,9 @@ use redlatch_client::answer::{self, ChaosReport};
 use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::time::rfc3339;
 
-use office::gitea::GiteaOptions;
 use sandbox::SandboxKind;
 use schedule::FaultKind;
+use workspace::gitea::GiteaOptions;
 
 /// The longest run. The disks of all hosts are kept in memory, and a longer run would fill the memory.
 const MINUTES_MAX: f64 = 240.0;

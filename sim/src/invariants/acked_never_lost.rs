@@ -4,7 +4,7 @@
 //! named a position, the leaf must be there.
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations, Step};
+use crate::observations::{Fact, RunObservations, Step};
 use crate::oracle::{Acknowledged, Promised};
 
 pub(super) const INVARIANT: Invariant = Invariant {
@@ -56,7 +56,7 @@ mod tests {
     use redlatch_types::{Digest, EventId, IntentDigest};
 
     use super::*;
-    use crate::history::FinalJournal;
+    use crate::observations::FinalJournal;
 
     fn observed(position: Option<u64>) -> RunObservations {
         let (event, intent) = (EventId(Digest::of(b"e")), IntentDigest(Digest::of(b"i")));

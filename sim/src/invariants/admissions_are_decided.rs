@@ -7,7 +7,7 @@
 use redlatch_types::records::{NodeSeat, Roster};
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "admissions_are_decided",

@@ -5,7 +5,7 @@
 //! node then applies them again from its Raft log.
 
 use super::Invariant;
-use crate::history::{DiskEvent, RunObservations};
+use crate::observations::{DiskEvent, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "applied_monotone",

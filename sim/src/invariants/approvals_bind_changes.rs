@@ -6,8 +6,8 @@
 use redlatch_types::records::ChangeApproval;
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::{Journal, KeyRole};
+use crate::observations::RunObservations;
 use crate::requests::{Request, RequestIntent};
 
 pub(super) const INVARIANT: Invariant = Invariant {

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Invariant;
-use crate::history::{BrainEvent, RunObservations};
+use crate::observations::{BrainEvent, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "brains_lose_nothing",

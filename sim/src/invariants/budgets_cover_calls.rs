@@ -9,7 +9,7 @@ use redlatch_types::records::{MissionChange, RunChange};
 use redlatch_types::{Digest, MissionNumber, SubjectId};
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "budgets_cover_calls",

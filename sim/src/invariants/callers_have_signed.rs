@@ -5,8 +5,8 @@ use redlatch_types::SubjectId;
 use redlatch_types::records::Ingress;
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::KeyRole;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "callers_have_signed",

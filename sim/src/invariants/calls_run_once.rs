@@ -9,8 +9,8 @@ use redlatch_types::IntentDigest;
 use redlatch_types::records::{AuthorityVariant, OutcomeKind};
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::Journal;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "calls_run_once",

@@ -5,7 +5,7 @@
 //! node stored it as applied, and a leaf from the moment a node wrote it.
 
 use super::Invariant;
-use crate::history::{RunObservations, contradiction};
+use crate::observations::{RunObservations, contradiction};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "committed_immutable",

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use redlatch_types::records::{AuthorityVariant, RatificationLabel};
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::{DecisionSeen, Journal, KeyRole};
+use crate::observations::RunObservations;
 
 /// The least number of approvals, and of failure domains among them.
 const APPROVALS_MIN: usize = 3;

@@ -4,7 +4,7 @@
 //! vote for it. A node that still believes that it leads an earlier term is no contradiction.
 
 use super::Invariant;
-use crate::history::{RunObservations, contradiction};
+use crate::observations::{RunObservations, contradiction};
 
 pub(super) const INVARIANT: Invariant =
     Invariant { id: "election_safety", statement: "at most one node leads in a term", reason: "Raft 5.2", check };

@@ -2,8 +2,8 @@
 //! decision, PREPARE, COMMIT or a claim.
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::Stop;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "epochs_fence",

@@ -4,8 +4,8 @@
 //! A RED contains a number and the hash of its predecessors.
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::Stop;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "gaps_stop_everything",

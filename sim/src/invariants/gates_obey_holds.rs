@@ -5,7 +5,7 @@
 //! check allows 2 s. A gate without the actuator's address asks only the nodes, so its pushes are not checked here.
 
 use super::Invariant;
-use crate::history::{AllowedPush, HoldSeen, RunObservations};
+use crate::observations::{AllowedPush, HoldSeen, RunObservations};
 
 /// How old the actuator's answer can be at most, in microseconds.
 const ANSWER_AGE_US_MAX: u64 = 2_000_000;
@@ -50,7 +50,7 @@ mod tests {
     use redlatch_types::{Digest, EventId, IntentDigest};
 
     use super::*;
-    use crate::history::Fact;
+    use crate::observations::Fact;
 
     /// Something is held from second 10 to second 20. The gate allows a push of the intent at second `at_s`.
     fn verdict(at_s: u64, is_held: bool, asks_actuator: bool) -> Result<(), String> {

@@ -7,7 +7,7 @@
 //! after the first claim, only the statuses that the gate asks of the nodes can stop the effect.
 
 use super::Invariant;
-use crate::history::{AllowedPush, Fact, RunObservations};
+use crate::observations::{AllowedPush, Fact, RunObservations};
 
 /// How old the nodes' answer can be at most, in microseconds.
 const ANSWER_AGE_US_MAX: u64 = 4_000_000;

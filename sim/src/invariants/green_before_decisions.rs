@@ -1,8 +1,8 @@
 //! `green_before_decisions`: the sentinel states GREEN for an intent after its freeze and before its decision.
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::{DecisionSeen, Journal, KeyRole};
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "green_before_decisions",

@@ -8,7 +8,7 @@
 use redlatch_types::records::ScopeState;
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations, StatusSeen, Step};
+use crate::observations::{Fact, RunObservations, StatusSeen, Step};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "held_reds_withhold_cosignatures",

@@ -4,7 +4,7 @@
 //! Three of four witnesses must sign a tree head before anything is permitted.
 
 use super::Invariant;
-use crate::history::{RunObservations, contradiction};
+use crate::observations::{RunObservations, contradiction};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "history_never_forks",

@@ -5,7 +5,7 @@
 use redlatch_types::records::AuthorityVariant;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "landings_are_checked",

@@ -5,7 +5,7 @@
 //! checked, because its snapshot holds them.
 
 use super::Invariant;
-use crate::history::{Elected, RunObservations};
+use crate::observations::{Elected, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "leader_completeness",

@@ -7,7 +7,7 @@ use redlatch_types::MissionNumber;
 use redlatch_types::records::MissionChange;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "mission_heads_have_no_gaps",

@@ -15,7 +15,7 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest};
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "missions_need_proof",

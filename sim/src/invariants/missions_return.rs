@@ -11,7 +11,7 @@ use redlatch_types::records::{BranchKind, MissionChange, RunChange};
 use redlatch_types::{IntentDigest, MissionNumber};
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "missions_return",

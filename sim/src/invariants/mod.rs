@@ -69,7 +69,7 @@ mod verifier_votes_once;
 mod vote_monotone;
 mod work_is_reviewed;
 
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 /// One safety property.
 pub struct Invariant {

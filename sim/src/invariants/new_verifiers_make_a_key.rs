@@ -4,7 +4,7 @@
 use redlatch_promises::acts::CoveringStops;
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations};
+use crate::observations::{Fact, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "new_verifiers_make_a_key",
@@ -32,7 +32,7 @@ mod tests {
     use redlatch_types::{Digest, IntentDigest};
 
     use super::*;
-    use crate::history::Step;
+    use crate::observations::Step;
     use crate::replacement::Replaced;
 
     #[test]

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "nonce_once",
@@ -49,7 +49,7 @@ mod tests {
     use redlatch_types::IntentDigest;
 
     use super::*;
-    use crate::history::{BallotSeen, NonceSeen};
+    use crate::observations::{BallotSeen, NonceSeen};
 
     fn ballot(nonces: &[(u64, u64, &str)], packages: &[&str]) -> BallotSeen {
         let nonce = |(boot, batch, name): &(u64, u64, &str)| NonceSeen {

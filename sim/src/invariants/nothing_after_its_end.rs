@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "nothing_after_its_end",

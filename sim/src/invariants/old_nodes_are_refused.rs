@@ -2,7 +2,7 @@
 //! the next history answers it.
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "old_nodes_are_refused",

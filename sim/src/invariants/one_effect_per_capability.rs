@@ -4,7 +4,7 @@
 use redlatch_promises::steps;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_effect_per_capability",

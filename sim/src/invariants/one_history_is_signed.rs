@@ -3,7 +3,7 @@
 //! The check reads the disks of honest processes. So it does not see what a hostile leader signs in secret.
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_history_is_signed",

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use redlatch_types::records::MissionChange;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_mission_works",

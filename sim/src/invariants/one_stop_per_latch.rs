@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::{KeyRole, Stop};
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "one_stop_per_latch",

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use redlatch_types::records::OutcomeKind;
 
 use super::Invariant;
-use crate::history::{RefMove, RunObservations};
 use crate::journal::ReportedOutcome;
+use crate::observations::{RefMove, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "outcomes_are_true",

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations, StatusSeen};
+use crate::observations::{Fact, RunObservations, StatusSeen};
 use redlatch_types::records::{RedScope, ScopeState};
 
 pub(super) const INVARIANT: Invariant = Invariant {

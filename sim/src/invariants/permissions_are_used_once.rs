@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::Issued;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "permissions_are_used_once",

@@ -9,7 +9,7 @@ use redlatch_types::SubjectId;
 use redlatch_types::records::Owners;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 use crate::persons::Ending;
 
 pub(super) const INVARIANT: Invariant = Invariant {

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "receipts_never_contradict",
@@ -43,7 +43,7 @@ mod tests {
     use redlatch_types::Digest;
 
     use super::*;
-    use crate::history::ReceiptSeen;
+    use crate::observations::ReceiptSeen;
 
     fn observed() -> RunObservations {
         let mut observed = RunObservations::default();

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations};
+use crate::observations::{Fact, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "red_never_lost",
@@ -41,7 +41,7 @@ mod tests {
     use redlatch_types::records::RedScope;
 
     use super::*;
-    use crate::history::FinalJournal;
+    use crate::observations::FinalJournal;
     use crate::oracle::RedSent;
 
     fn settled() -> FinalJournal {

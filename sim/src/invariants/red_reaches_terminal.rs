@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use redlatch_types::LatchNumber;
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations};
+use crate::observations::{Fact, RunObservations};
 
 /// How long a stop may take to complete, in microseconds.
 const COMPLETION_TIME_US_MAX: u64 = 30_000_000;
@@ -55,7 +55,7 @@ mod tests {
     use redlatch_types::Digest;
 
     use super::*;
-    use crate::history::RaisedSeen;
+    use crate::observations::RaisedSeen;
 
     fn observed(facts: Vec<Fact>, checked_us: u64) -> RunObservations {
         RunObservations {

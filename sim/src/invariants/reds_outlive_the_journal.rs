@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use redlatch_types::records::RedScope;
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations};
+use crate::observations::{Fact, RunObservations};
 
 /// How long the new latch may take, in microseconds.
 const LATCH_TIME_US_MAX: u64 = 30_000_000;

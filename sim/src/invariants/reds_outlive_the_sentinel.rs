@@ -7,7 +7,7 @@
 use redlatch_types::records::RedScope;
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations};
+use crate::observations::{Fact, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "reds_outlive_the_sentinel",
@@ -42,7 +42,7 @@ mod tests {
     use redlatch_types::{Digest, IntentDigest, LatchNumber, StopNumber};
 
     use super::*;
-    use crate::history::HoldSeen;
+    use crate::observations::HoldSeen;
     use crate::replacement::Replaced;
 
     #[test]

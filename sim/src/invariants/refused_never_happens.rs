@@ -2,7 +2,7 @@
 //! journal. The answers "refused" and "unavailable" say that nothing happened. The answer "indeterminate" does not.
 
 use super::Invariant;
-use crate::history::{Fact, RunObservations};
+use crate::observations::{Fact, RunObservations};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "refused_never_happens",

@@ -2,7 +2,7 @@
 //! RED or other record that such a key has signed.
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "replaced_keys_are_void",

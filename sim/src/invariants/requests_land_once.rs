@@ -7,7 +7,7 @@
 use redlatch_types::records::{LandingMethod, RequestEnd};
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 use crate::requests::Request;
 
 pub(super) const INVARIANT: Invariant = Invariant {

@@ -2,7 +2,7 @@
 //! with the revocation was lost, and the journal was recovered without it.
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "revoked_stays_revoked",

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use redlatch_types::records::{MissionChange, RunChange};
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "runs_happen_once",

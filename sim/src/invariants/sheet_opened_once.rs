@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "sheet_opened_once",
@@ -36,7 +36,7 @@ mod tests {
     use redlatch_types::IntentDigest;
 
     use super::*;
-    use crate::history::BallotSeen;
+    use crate::observations::BallotSeen;
 
     fn verdict(seal_lists: &[Option<&str>]) -> Result<(), String> {
         let ballots = seal_lists.iter().map(|seal_list| BallotSeen {

@@ -5,7 +5,7 @@
 //! the states differ.
 
 use super::Invariant;
-use crate::history::{RunObservations, contradiction};
+use crate::observations::{RunObservations, contradiction};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "state_roots_equal",
@@ -33,7 +33,7 @@ mod tests {
     use redlatch_types::Digest;
 
     use super::*;
-    use crate::history::FinalJournal;
+    use crate::observations::FinalJournal;
 
     #[test]
     fn rejects_different_states_after_the_same_entry() {

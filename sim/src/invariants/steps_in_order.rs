@@ -3,7 +3,7 @@
 use redlatch_promises::steps;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "steps_in_order",

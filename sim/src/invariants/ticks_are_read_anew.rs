@@ -6,7 +6,7 @@
 use redlatch_types::TickNumber;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "ticks_are_read_anew",

@@ -5,7 +5,7 @@
 //! the check looks only at ticks that are written more than 45 s after the faults have ended.
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 /// How long the others may take to depose the leader, in microseconds.
 const DEPOSE_TIME_US_MAX: u64 = 45_000_000;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use redlatch_types::Digest;
 
 use super::Invariant;
-use crate::history::RunObservations;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "verifier_votes_once",
@@ -37,7 +37,7 @@ mod tests {
     use redlatch_types::{IntentDigest, VerifierId};
 
     use super::*;
-    use crate::history::BallotSeen;
+    use crate::observations::BallotSeen;
 
     fn key(verifier: &str) -> (VerifierId, IntentDigest) {
         let intent = IntentDigest(Digest::of(b"intent"));

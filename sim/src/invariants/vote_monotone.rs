@@ -16,7 +16,7 @@
 //!   have left.
 
 use super::Invariant;
-use crate::history::{DiskEvent, RunObservations, VoteSeen};
+use crate::observations::{DiskEvent, RunObservations, VoteSeen};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "vote_monotone",

@@ -8,8 +8,8 @@ use redlatch_types::records::{MissionChange, OutcomeKind, RunChange, WorkTerms};
 use redlatch_types::{Bytes, IntentDigest};
 
 use super::Invariant;
-use crate::history::RunObservations;
 use crate::journal::Journal;
+use crate::observations::RunObservations;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "work_is_reviewed",

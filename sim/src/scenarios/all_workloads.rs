@@ -1,6 +1,6 @@
 //! The scenario `all_workloads`: every kind of work runs under REDs of every scope, with resets and rollbacks.
 //!
-//! `workload/drill.rs` does the work, raises the REDs and resets the stops. This file kills leaders meanwhile, and
+//! `workload/red_exercise.rs` does the work, raises the REDs and resets the stops. This file kills leaders meanwhile, and
 //! waits for the end of that workload.
 
 use std::time::Duration;

@@ -13,8 +13,8 @@ use redlatch_types::{Canonical, Digest, TransactionId};
 use super::{Options, another_leader, expect, first_leader};
 use crate::disk::CrashAt;
 use crate::faults::Fault;
-use crate::history::{DiskEvent, VoteSeen};
 use crate::liveness::SETTLE_TIMEOUT;
+use crate::observations::{DiskEvent, VoteSeen};
 use crate::workload::{Plan, Workload};
 use crate::world::{Failure, World};
 

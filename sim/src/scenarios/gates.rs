@@ -14,7 +14,7 @@ use super::organism::{
 };
 use super::parties::begin;
 use crate::faults::Fault;
-use crate::history::Fact;
+use crate::observations::Fact;
 use crate::organism::{ACTUATOR, GATE, SENTINEL};
 use crate::parties::Parties;
 use crate::party_faults::PartyFault;

@@ -12,7 +12,7 @@ use redlatch_types::{Digest, NodeId};
 
 use super::{Options, another_leader, expect, first_leader};
 use crate::faults::Fault;
-use crate::history::StatusSeen;
+use crate::observations::StatusSeen;
 use crate::organism::agent_name;
 use crate::planted::Plant;
 use crate::workload::{Plan, Workload, sign_and_deliver_red};

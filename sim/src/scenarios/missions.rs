@@ -10,9 +10,9 @@ use redlatch_types::records::{MissionChange, MissionDisposition, RedScope};
 use super::play::reach_final_goals;
 use super::{Options, another_leader, expect, first_leader};
 use crate::faults::Fault;
-use crate::history::Fact;
 use crate::liveness::SETTLE_TIMEOUT;
 use crate::mission_acts::BRANCHES;
+use crate::observations::Fact;
 use crate::workload::{Plan, Workload};
 use crate::world::{Failure, World};
 

@@ -15,7 +15,7 @@ use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, SubjectId};
 use super::gates::wait_until_landed;
 use super::{expect, first_leader};
 use crate::goals::Goal;
-use crate::history::{Fact, RaisedSeen, Step};
+use crate::observations::{Fact, RaisedSeen, Step};
 use crate::oracle::RedSent;
 use crate::organism::{ACTUATOR, OFFICER, SENTINEL, VERIFIERS, agent_name};
 use crate::parties::{Parties, sentinel_client};

@@ -14,7 +14,7 @@ use super::organism::{
 use super::play::{play, reach_final_goals};
 use super::{Options, expect, first_leader};
 use crate::faults::Fault;
-use crate::history::Fact;
+use crate::observations::Fact;
 use crate::organism::{AGENTS, SENTINEL, VERIFIERS};
 use crate::parties::Parties;
 use crate::party_faults::{Party, PartyFault, all_parties};

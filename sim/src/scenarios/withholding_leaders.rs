@@ -14,7 +14,7 @@ use super::leaders::state_time_is_honest;
 use super::organism::subject;
 use super::{another_leader, expect, expect_new_terms_at_most, first_leader, highest_term};
 use crate::faults::Fault;
-use crate::history::Fact;
+use crate::observations::Fact;
 use crate::workload::{Plan, Workload, reds};
 use crate::world::{Failure, World};
 

@@ -18,7 +18,7 @@
 //! You can edit a script. Empty lines and text after a `#` are ignored. An operation that is impossible at
 //! its moment does nothing, so any selection of lines is a valid script.
 
-mod draw;
+mod generate;
 
 use std::fmt;
 use std::str::FromStr;
@@ -73,8 +73,8 @@ pub struct ScriptedScenario {
 
 /// All scripted scenarios.
 pub const SCRIPTED_SCENARIOS: [ScriptedScenario; 2] = [
-    ScriptedScenario { name: "random", generate: draw::random },
-    ScriptedScenario { name: "organism_faults", generate: draw::organism_faults },
+    ScriptedScenario { name: "random", generate: generate::random },
+    ScriptedScenario { name: "organism_faults", generate: generate::organism_faults },
 ];
 
 /// Everything that determines a run.

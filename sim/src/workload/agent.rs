@@ -17,7 +17,7 @@ use redlatch_types::{Canonical, Digest, EventId, GrantId, IntentDigest};
 
 use super::roster::ClusterClient;
 use super::{Plan, SUBMIT_DEADLINE, Workload, short};
-use crate::history::{ReceiptSeen, StatusSeen};
+use crate::observations::{ReceiptSeen, StatusSeen};
 use crate::oracle::Promised;
 use crate::organism::{agent_name, node_name};
 use crate::seed::Rng;

@@ -11,12 +11,12 @@ use redlatch_base::Ignore;
 use redlatch_base::key_value::{Store, Table};
 use redlatch_base::world::{sleep, spawn};
 use redlatch_brain::service::runtime::{Backend, NumberedSnapshot, Runtime};
-use redlatch_brain::service::schedule::{CallAccess, ScheduleLimits, JobVerdict};
+use redlatch_brain::service::schedule::{CallAccess, JobVerdict, ScheduleLimits};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_service::store::SimDisk;
 
 use super::Workload;
-use crate::history::BrainEvent;
+use crate::observations::BrainEvent;
 use crate::seed::Rng;
 use crate::trace::Who;
 
@@ -135,7 +135,8 @@ async fn cancel_jobs(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
             runtime.cancel(name, job, "ann").ignore("the invariants judge the result");
         }
         sleep(Duration::from_millis(rng.between(1_000, 3_000))).await;
-        for ticket in runtime.status(name).tickets.iter().filter(|ticket| ticket.verdict == Some(JobVerdict::Cancelled)) {
+        for ticket in runtime.status(name).tickets.iter().filter(|ticket| ticket.verdict == Some(JobVerdict::Cancelled))
+        {
             host.record("cancelled jobs seen", BrainEvent::Cancelled { job: ticket.id, caller: ticket.caller.clone() });
         }
     }

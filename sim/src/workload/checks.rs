@@ -13,7 +13,7 @@ use redlatch_journal::Authority;
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_proto::v1::job::Kind;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_runner::job_loop::{JobLoop, JobHandler};
+use redlatch_runner::job_loop::{JobHandler, JobLoop};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Acceptance, Event, Reply};

@@ -1,7 +1,7 @@
 //! The steps of the scenario `evidence`: what people and an agent do under an evidence rule. They also try each step
 //! too early, and expect the journal to refuse it.
 //!
-//! The scenario has three parts: `earn`, `lose` and `release`. The runners are in `attesters.rs`.
+//! The scenario has three parts: `earn`, `lose` and `release`. The runners are in `evidence_workers.rs`.
 
 use redlatch_base::Role;
 use redlatch_base::world::sleep;
@@ -9,7 +9,7 @@ use redlatch_journal::Authority;
 use redlatch_types::records::*;
 use redlatch_types::{Bytes, Digest, IntentDigest, Refusal};
 
-use super::attesters::EvidenceWorker;
+use super::evidence_workers::EvidenceWorker;
 use super::people::{RETRY_PAUSE, is_undecided};
 use super::runs::{MISSION, REVIEWER, branch};
 use super::{Candidate, Workload};

@@ -14,22 +14,22 @@
 
 mod actuator;
 mod agent;
-mod attesters;
 mod brain;
 mod calls;
-mod careless;
 mod checks;
 mod coordinator;
-mod drill;
 pub(crate) mod evidence;
+mod evidence_workers;
 mod missions;
 mod people;
 mod persons;
 mod queue;
+mod red_exercise;
 mod replacement;
 mod roster;
 pub(crate) mod runs;
 mod sentinel;
+mod stop_ignoring;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;

@@ -203,7 +203,7 @@ fn check_renewal(
 mod tests {
     use rcgen::{KeyPair, date_time_ymd};
     use redlatch_base::{PeerIdentity, Role};
-    use redlatch_fakes::certificates::{CertificateAuthority as FakeAuthority, leaf, uri};
+    use redlatch_fakes::certificates::{Authority as FakeAuthority, leaf, uri};
     use redlatch_types::{Digest, Envelope, SigningKey};
 
     use super::super::{genesis, samples};

@@ -238,7 +238,7 @@ fn draft_with(
     if successors.growth.is_some() {
         act.grow();
     }
-    let scope = SignatureScope { organism_epoch: last, ..kept.scope() };
+    let scope = SignatureScope { organism_epoch: last, ..kept_governance.scope() };
     Ok(ActDraft { scope, act, setup: None })
 }
 

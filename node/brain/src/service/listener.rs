@@ -9,7 +9,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::transport::{Routes, caller};
 use redlatch_base::world;
 use redlatch_brain_memory::{BrainCaller, is_write};
-use redlatch_brain_model::{BrainAnswer, Limit, LimitKind};
+use redlatch_brain_model::{Limit, LimitKind};
 use redlatch_proto::v1::brain_server::{Brain, BrainServer};
 use redlatch_proto::v1::{AskRequest, AskResponse, BrainFailure};
 use redlatch_service::diagnostics::{CounterName, Registry};

@@ -34,7 +34,7 @@
 //! | `work` | what agents do | [`land`], [`queue`], [`mission`], [`release`], [`call`], [`brain`] |
 //! | `govern` | what persons decide | [`propose`], [`approve`], [`deciders`], [`governance`], [`red`], [`drill`], [`autonomy`] |
 //! | `inspect` | reading and verifying | [`status`], [`health`], [`observe`], [`manifest`], [`audit`], [`block`], [`trust_policy`] |
-//! | `services` | what enrolled services run | [`runner`], [`access`], [`attest`], [`trial`], [`duty`], [`effect`], [`carrier`], [`verification`] |
+//! | `services` | what enrolled services run | [`runner`], [`access`], [`attest`], [`trial`], [`duty`], [`effect`], [`queue_driver`], [`verification`] |
 //!
 //! The other modules are shared, and import from none of these folders.
 //!

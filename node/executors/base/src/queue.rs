@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use redlatch_base::routine::{Routine, RoutinePlan, Routines};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::carrier::{GatedRepository, QueueDriver};
+use redlatch_client::queue_driver::{GatedRepository, QueueDriver};
 use redlatch_client::{Failure, Progress, Reporter};
 use redlatch_gate::GateError;
 use redlatch_service::diagnostics::keep_reporting;

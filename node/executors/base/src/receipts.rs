@@ -9,7 +9,7 @@ use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::audit::ReceiptPublisher;
-use redlatch_client::carrier::GatedRepository;
+use redlatch_client::queue_driver::GatedRepository;
 use redlatch_gate::GateError;
 use redlatch_types::Name;
 

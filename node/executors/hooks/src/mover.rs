@@ -16,10 +16,10 @@ use std::sync::{Mutex, Once, PoisonError};
 use std::time::Duration;
 
 use redlatch_base::world;
-use redlatch_client::carrier::RefMover;
 use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::environment::together;
 use redlatch_client::git::{self, Git, GitError, ObjectId};
+use redlatch_client::queue_driver::RefMover;
 use redlatch_executor::config::{LoadedGate, file_digests};
 use redlatch_gate::push::INTENT_OPTION;
 use redlatch_gate::{GateError, GateRefusal, RefStore as _};

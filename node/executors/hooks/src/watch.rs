@@ -17,7 +17,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::Failure;
 use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::carrier::{GatedRepository, RefMover};
+use redlatch_client::queue_driver::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::{RepositoryLocation, run_queue};
 use redlatch_executor::service::{ExecutorHandle, ExecutorProcess};

@@ -19,7 +19,7 @@ use redlatch_base::Ignore;
 use redlatch_base::config;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{self, Access, FileError};
-use redlatch_client::carrier::GatedRepository;
+use redlatch_client::queue_driver::GatedRepository;
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
 use redlatch_gate::comparison::{RefComparison, Refs};

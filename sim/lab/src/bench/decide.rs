@@ -13,8 +13,8 @@
 
 pub(super) mod candidate;
 mod cryptography;
-pub(super) mod follower;
 mod parts;
+pub(super) mod waiter;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -37,8 +37,8 @@ use redlatch_types::records::{ActionPayload, ActionProposal, Text, Withdrawal};
 use super::load::{self, Load, LoadOperation};
 use super::ms;
 use candidate::{BenchCandidate, new_branch};
-use follower::{AwaitedOutcome, EventWaiter};
 use parts::DecisionParts;
+use waiter::{AwaitedOutcome, EventWaiter};
 
 /// How long commands and intents are valid. No run takes longer.
 const TTL_MS: u64 = 60 * 60 * 1_000;

@@ -20,7 +20,7 @@ use redlatch_client::answer::{ComparedRow, ComparedRows};
 use redlatch_client::approve::Approve;
 use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, ProposalOptions, ProposedChange};
-use redlatch_client::tail::{TailPoll, Tail};
+use redlatch_client::tail::{Tail, TailPoll};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{CommonOptions, ExitResult};
@@ -136,7 +136,11 @@ impl LandingsCost {
 }
 
 impl BenchTeam {
-    async fn start(agents: &'static [&'static str], check_seconds: u16, common: &CommonOptions) -> Result<BenchTeam, Failure> {
+    async fn start(
+        agents: &'static [&'static str],
+        check_seconds: u16,
+        common: &CommonOptions,
+    ) -> Result<BenchTeam, Failure> {
         let check = Check {
             repository: REPOSITORY.to_owned(),
             name: "sleep".to_owned(),

@@ -29,7 +29,7 @@ use redlatch_types::records::{RaiseOrder, RedScope, Text};
 use redlatch_types::{Canonical, Envelope, MissionId, OutboxEpoch, SignatureScope, SigningKey};
 
 use super::decide::candidate::development_folder;
-use super::decide::follower::{AwaitedOutcome, EventWaiter};
+use super::decide::waiter::{AwaitedOutcome, EventWaiter};
 use super::load::{self, Load, LoadOperation};
 
 /// The benchmark's limit for the REDs in force on one organism. With more than 256, sentinel and actuator stop

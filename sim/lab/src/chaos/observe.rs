@@ -59,7 +59,11 @@ pub(super) struct ObserveOptions {
 }
 
 /// Lets the agents land commits for `time`, and returns the record of the run.
-pub(super) async fn run(arguments: &ObserveOptions, time: Duration, common: &CommonOptions) -> Result<RunRecord, Failure> {
+pub(super) async fn run(
+    arguments: &ObserveOptions,
+    time: Duration,
+    common: &CommonOptions,
+) -> Result<RunRecord, Failure> {
     let client = common.current_client("agent").await?;
     let officer = arguments.red_by.as_ref().map(|it| officer(it, common)).transpose()?;
     let (signer, in_force) = client.signer().await?;

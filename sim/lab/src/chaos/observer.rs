@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::client::random;
-use redlatch_client::tail::{TailPoll, Tail};
+use redlatch_client::tail::{Tail, TailPoll};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_types::Canonical;

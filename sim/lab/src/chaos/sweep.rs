@@ -30,8 +30,8 @@ use redlatch_client::answer::ChaosSweep;
 use redlatch_terminal::output;
 use redlatch_types::Digest;
 
-use super::office::gitea::{Gitea, GiteaOptions};
-use super::office::{POLL_INTERVAL, TeamWorkspace};
+use super::workspace::gitea::{Gitea, GiteaOptions};
+use super::workspace::{POLL_INTERVAL, TeamWorkspace};
 use super::{summary, system};
 use cases::{MachineTrouble, SweepCase, SweepJob};
 use disks::Disks;

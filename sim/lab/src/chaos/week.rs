@@ -26,8 +26,8 @@ use redlatch_client::Failure;
 use redlatch_client::answer::ChaosWeek;
 use redlatch_terminal::output;
 
-use super::office::gitea::{Gitea, GiteaOptions};
-use super::office::{AGENTS, TeamWorkspace};
+use super::workspace::gitea::{Gitea, GiteaOptions};
+use super::workspace::{AGENTS, TeamWorkspace};
 use super::{summary, system};
 use judge::WeekJudge;
 

@@ -3,9 +3,9 @@
 //! The changed files and symbols are the query's targets.
 //!
 //! ```text
-//!   change ─┬─▶ hops: uses that imports or qualifiers confirm ─▶ score: with history and paths ─▶ hits, tests first
-//!           ├─▶ reach: uses where only the name is equal ─▶ documents, a warning, and unconfirmed files for verifiers
-//!           └─▶ gaps: unparsed files ─▶ the verdict
+//!   change ─┬─▶ confirmed_uses: by imports or qualifiers ─▶ score: with history and paths ─▶ hits, tests first
+//!           ├─▶ name_matches: only the name is equal ─▶ documents, a warning, and unconfirmed files for verifiers
+//!           └─▶ unparsed: files without a parse ─▶ the verdict
 //! ```
 
 mod changes;

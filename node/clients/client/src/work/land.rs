@@ -17,7 +17,7 @@
 //! 2. `LandingRoute::choose` gives a new landing to that service, if there is one. A repeated landing keeps the route,
 //!    queued or direct, that it had before.
 //! 3. `queued` hands the plan to the gate's service, which makes all steps after the diagram's first line
-//!    (see [`crate::carrier::QueueDriver`]). Without that service, `direct` makes those steps in this process.
+//!    (see [`crate::queue_driver::QueueDriver`]). Without that service, `direct` makes those steps in this process.
 //! 4. `answer` describes the moved branch. After a failure, `retries` decides whether another attempt follows.
 
 mod answer;

@@ -8,7 +8,7 @@
 //!
 //! Only the relay runs this code. Runners and verifiers compare the digest, so the wording can change in any release.
 
-use redlatch_client::carrier::ListedCommit;
+use redlatch_client::queue_driver::ListedCommit;
 use redlatch_link::trailers::{Trailers, clean, paragraphs, split_subject};
 use serde_json::Value;
 

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
-use redlatch_client::carrier::{GatedRepository, PullRequests};
 use redlatch_client::queue::{QueueStep, QueuedRequest};
+use redlatch_client::queue_driver::{GatedRepository, PullRequests};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::MissionId;

@@ -19,8 +19,8 @@ use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::QueueEntry;
-use redlatch_client::carrier::GatedRepository;
 use redlatch_client::queue::QueuedRequest;
+use redlatch_client::queue_driver::GatedRepository;
 use redlatch_client::tail::{Tail, TailPoll};
 use redlatch_client::{Client, Failure};
 use redlatch_types::event::Event;

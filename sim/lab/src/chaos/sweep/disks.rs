@@ -13,8 +13,8 @@ use redlatch_client::{Failure, rosters};
 use tokio::process::Command;
 
 use super::cases::{KindOfFile, SweepParty};
-use crate::chaos::office::TeamWorkspace;
 use crate::chaos::system::{self, failed};
+use crate::chaos::workspace::TeamWorkspace;
 
 pub(super) const VERIFIERS: [&str; 4] = ["v1", "v2", "v3", "v4"];
 /// Far more than a run needs. Only used space takes memory.

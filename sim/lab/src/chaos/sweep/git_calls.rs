@@ -10,8 +10,8 @@ use redlatch_client::{Failure, environment};
 
 use super::cases::{FailingCall, SweepParty};
 use super::disks::VERIFIERS;
-use crate::chaos::office::TeamWorkspace;
 use crate::chaos::system::failed;
+use crate::chaos::workspace::TeamWorkspace;
 
 const SCRIPT: &str = include_str!("git.sh");
 

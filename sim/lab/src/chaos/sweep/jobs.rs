@@ -18,9 +18,9 @@ use serde_json::Value;
 
 use super::cases::SweepJob;
 use super::{STATUS_INTERVAL, STATUS_TIMEOUT};
-use crate::chaos::office::contents::BlobsByPath;
-use crate::chaos::office::{POLL_INTERVAL, SHARED_TREE, TeamWorkspace, WAIT_TIMEOUT, text};
 use crate::chaos::system::{self, failed};
+use crate::chaos::workspace::contents::BlobsByPath;
+use crate::chaos::workspace::{POLL_INTERVAL, SHARED_TREE, TeamWorkspace, WAIT_TIMEOUT, text};
 
 /// An agent that lands alone.
 const TRUSTED: &str = "bob";

@@ -7,7 +7,7 @@ use redlatch_base::file;
 use redlatch_client::Failure;
 
 use super::cases::{CallFailureMode, FailingCall};
-use crate::chaos::office::TeamWorkspace;
+use crate::chaos::workspace::TeamWorkspace;
 
 /// The calls that change a disk. A `?` marks those that some processors lack. `write` is left out, because it also
 /// serves sockets; a full disk fails the `fsync` that follows it.

@@ -8,8 +8,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::judge::WeekRequest;
 use super::{EarlyEnd, Week};
-use crate::chaos::office::{AGENTS, text};
 use crate::chaos::system::{self, failed};
+use crate::chaos::workspace::{AGENTS, text};
 
 /// The number of lines in the file of a change. An amendment adds one line.
 const LINES: u64 = 10;

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chaos::office::contents::{BlobsByPath, CommitWithEdits, PathEdit};
+use crate::chaos::workspace::contents::{BlobsByPath, CommitWithEdits, PathEdit};
 
 /// Returns the change that a file belongs to: its name up to the first dot. A renamed or amended file keeps that part.
 pub(super) fn change_of(path: &str) -> &str {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::judge::{FailedRequest, ReportedLanding};
 use super::{EarlyEnd, Week};
-use crate::chaos::office::{POLL_INTERVAL, WAIT_TIMEOUT, text};
+use crate::chaos::workspace::{POLL_INTERVAL, WAIT_TIMEOUT, text};
 
 /// Whether a request can continue only after a person has answered, either about this request or about a request that
 /// it waits behind.

@@ -1,6 +1,6 @@
 //! The queued route: hands a landing to the service of its gate as a signed request, and follows that request.
 //!
-//! The service builds the commit, gets it checked and decided, and moves the branch: see [`crate::carrier::QueueDriver`].
+//! The service builds the commit, gets it checked and decided, and moves the branch: see [`crate::queue_driver::QueueDriver`].
 
 mod follow;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::carrier::ForgeLanding;
+use redlatch_client::queue_driver::ForgeLanding;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::records::{AccountSubject, ForgeRequester, LandingMethod, PullRequestLink, Text};
 use redlatch_types::{Bytes, Refusal};

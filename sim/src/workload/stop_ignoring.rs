@@ -3,7 +3,7 @@
 //! next, so only the journal can refuse stopped work.
 //!
 //! Each command is derived from the present state, and its signatures are real. This file only builds commands, and
-//! `drill.rs` sends them. A function that builds a command returns `None` if the party has nothing to do.
+//! `red_exercise.rs` sends them. A function that builds a command returns `None` if the party has nothing to do.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, Governance, IntentStage, TrackedIntent, TransactionStage};
@@ -40,7 +40,7 @@ const CALLER: &str = "agent-6";
 /// The person who approves intents. A random person approves resets instead, and another person answers about missions.
 const APPROVER: &str = PERSONS[1];
 
-/// A command with the name of its kind, such as `land commit`. The plans in `drill.rs` refer to these names.
+/// A command with the name of its kind, such as `land commit`. The plans in `red_exercise.rs` refer to these names.
 pub(super) type NamedCommand = (String, RawCommand);
 
 /// All these parties, looking at one state of the journal.

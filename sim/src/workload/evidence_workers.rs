@@ -14,7 +14,7 @@ use redlatch_journal::evidence::{CaseLedger, EvidenceJob};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_runner::job_loop::{JobLoop, JobHandler};
+use redlatch_runner::job_loop::{JobHandler, JobLoop};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::*;

@@ -16,7 +16,7 @@ use redlatch_types::Digest;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::RedScope;
 
-use super::careless::{NamedCommand, PRINCIPAL, StopIgnoringParties};
+use super::stop_ignoring::{NamedCommand, PRINCIPAL, StopIgnoringParties};
 use super::{Workload, activate, sign_and_deliver_red};
 use crate::goals::NextStep;
 use crate::goals::terms::{find_grant, restoration};
