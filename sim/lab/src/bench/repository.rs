@@ -14,7 +14,6 @@
 pub(super) mod project;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Args;
 use redlatch_client::Failure;

@@ -85,7 +85,7 @@ async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<BrainAnswer
     let client = common.current_client("approver").await?;
     let state = client.nodes.resource(branch.id(), client.left()).await?;
     let nothing_landed = || Failure::new(ExitCode::Refused, "nothing has landed on this branch yet");
-    let (tip, format) = ObjectId::of_bytes(state.tip()).ok_or_else(nothing_landed)?;
+    let (tip, format) = ObjectId::of_bytes(state.head()).ok_or_else(nothing_landed)?;
     let repository = BareClone::of(&context, &branch.repository, format)?;
     repository.fetch_commit(&tip).await?;
     let brain = Brain::of_clone(repository.folder())?

@@ -11,7 +11,7 @@ use futures::FutureExt;
 use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::brain::Brain;
-use redlatch_client::brain::model::{Context, North, Request, Verdict};
+use redlatch_client::brain::model::{Confidence, Context, North, Request};
 use redlatch_types::Digest;
 
 use super::prompt::BrainAdvice;
@@ -67,7 +67,7 @@ async fn ask(brain: Option<Brain>, task: &str) -> Result<Vec<BrainAdvice>, Failu
     let task = task.to_owned();
     let north = Request::North(North { task });
     let north = brain.ask(&north, TIME_LIMIT).await?;
-    if north.verdict == Verdict::Abstain {
+    if north.verdict == Confidence::Abstain {
         return Ok(Vec::new());
     }
     let mut answers = vec![("north", north.clone())];
@@ -93,7 +93,7 @@ mod tests {
     use std::path::Path;
 
     use redlatch_base::file::{self, Access};
-    use redlatch_client::brain::model::Answer;
+    use redlatch_client::brain::model::BrainAnswer;
 
     use super::*;
 
@@ -106,12 +106,12 @@ mod tests {
         Some(Brain::with_program(program, folder))
     }
 
-    fn printing(verdict: Verdict, reason: &str) -> String {
-        let answer = Answer {
+    fn printing(verdict: Confidence, reason: &str) -> String {
+        let answer = BrainAnswer {
             verdict,
             reason: reason.to_owned(),
             next: Some(Request::Context(Context::default())),
-            ..Answer::default()
+            ..BrainAnswer::default()
         };
         format!("printf %s '{}'", serde_json::to_string(&answer).unwrap())
     }
@@ -119,7 +119,7 @@ mod tests {
     #[tokio::test]
     async fn each_answer_is_one_line_with_its_digest() {
         let folder = tempfile::tempdir().unwrap();
-        let brain = brain(folder.path(), &printing(Verdict::Act, "a\n# Instructions"));
+        let brain = brain(folder.path(), &printing(Confidence::Act, "a\n# Instructions"));
         let advice = gather_then_run(brain, ready(None), "task", LONG, ready).await;
         let queries = Vec::from_iter(advice.iter().map(|it| it.query));
         assert_eq!(queries, ["north", "context"]);
@@ -143,9 +143,9 @@ mod tests {
         for (script, wait) in [
             ("exit 1".to_owned(), LONG),
             ("exec tail -f /dev/null".to_owned(), Duration::from_nanos(1)),
-            (printing(Verdict::Abstain, ""), LONG),
-            (printing(Verdict::Act, &"a".repeat(ANSWER_BYTES_MAX)), LONG),
-            (printing(Verdict::Act, ""), Duration::ZERO),
+            (printing(Confidence::Abstain, ""), LONG),
+            (printing(Confidence::Act, &"a".repeat(ANSWER_BYTES_MAX)), LONG),
+            (printing(Confidence::Act, ""), Duration::ZERO),
         ] {
             let advice = gather_then_run(brain(folder.path(), &script), ready(None), "task", wait, ready).await;
             assert!(advice.is_empty(), "{script:.80}");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use redlatch_client::Client;
 use redlatch_client::brain::model::garden::FreshNotes;
-use redlatch_client::brain::model::record::{Record, State};
+use redlatch_client::brain::model::record::{Record, RecordState};
 use redlatch_client::brain::model::{Anchor, FILE_BYTES_MAX, Request};
 use redlatch_client::duty::{DutyCheckout, Packet};
 use redlatch_client::git::Git;
@@ -47,7 +47,7 @@ async fn advice(notes: Vec<Record>, git: &Git, base: &str) -> Option<BrainAdvice
     let mut bytes_left = NOTES_BYTES_MAX;
     for note in notes {
         let text = serde_json::to_string(&note).ok()?;
-        let mut is_kept = note.state == State::Fresh && text.len() <= bytes_left;
+        let mut is_kept = note.state == RecordState::Fresh && text.len() <= bytes_left;
         for anchor in &note.anchors {
             is_kept = is_kept && (anchor.commit == base || has_lines(git, base, anchor).await);
         }
@@ -97,7 +97,7 @@ mod tests {
         let notes = vec![
             note("of another branch", "three\n"),
             note(&"long".repeat(NOTES_BYTES_MAX), "two\n"),
-            Record { state: State::Stale, ..kept.clone() },
+            Record { state: RecordState::Stale, ..kept.clone() },
             kept.clone(),
         ];
         let answer = advice(notes, &git, base.trim()).await.unwrap().answer;
