@@ -258,7 +258,7 @@ impl Running {
             let pass = async {
                 let mut gate = self.gate()?;
                 gate.catch_up().await?;
-                let survey = gate.survey(|| Ok(forge.deliver().all())).await?;
+                let survey = gate.compare_refs(|| Ok(forge.deliver().all())).await?;
                 assert_eq!(survey.moved, [], "only the relays move refs");
                 gate.report_comparison(&survey, |it| it.is_relay = true).await?;
                 let state = GateState::lock(|| disk.open(), gate.time_limits().deadline).await?;
